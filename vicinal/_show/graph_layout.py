@@ -65,10 +65,7 @@ def lay_out_graph(graph: nx.DiGraph, agents: Sequence[str]) -> NodePositions:
         return _ring_layout(undirected, agents)
     index_of = {agent: k for k, agent in enumerate(agents)}
     if n <= MAX_EXACT_NODES:
-        hops = np.zeros((n, n))
-        for source, reached in nx.all_pairs_shortest_path_length(undirected):
-            for target, distance in reached.items():
-                hops[index_of[source], index_of[target]] = distance
+        hops = nx.floyd_warshall_numpy(undirected, list(agents), weight=None)
         return _centre_and_scale(stress_layout(hops))
     return _centre_and_scale(_pivot_layout(undirected, agents, index_of))
 

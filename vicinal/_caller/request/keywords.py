@@ -30,8 +30,8 @@ class _InputKeywords(TypedDict, total=False):
     rules: Mapping[str, Any] | None
 
 
-class ProblemKeywords(_InputKeywords, total=False):
-    """The arguments of ``run`` that describe the problem."""
+class SettingKeywords(TypedDict, total=False):
+    """The arguments of ``run`` that describe the setting of a run and what must hold in it."""
 
     faults: Mapping[str, Any] | None
     duration: float | None
@@ -41,6 +41,10 @@ class ProblemKeywords(_InputKeywords, total=False):
     expected: Any
     world: str | Callable[..., Any] | None
     links: Mapping[str, Any] | None
+
+
+class ProblemKeywords(_InputKeywords, SettingKeywords):
+    """The arguments of ``run`` that describe the problem."""
 
 
 class _OverrideKeywords(TypedDict, total=False):

@@ -61,7 +61,8 @@ def list_missing_packages(imports: Collection[str], requirements: str) -> list[t
 def list_image_packages(requirements: str = "") -> set[str]:
     """Return the normalised names of the packages in the agents' image, given the user's requirements."""
     lines = [*_AGENT_REQUIREMENTS.read_text("utf-8").splitlines(), *requirements.splitlines()]
-    return {"vicinal", *_packages_with_dependencies(lines)}
+    packages, _ = find_dependencies(filter(None, map(read_package_name, lines)))
+    return {"vicinal", *packages}
 
 
 def _find_owners(module: str, packages: list[str]) -> list[str]:
@@ -85,18 +86,22 @@ def read_package_name(requirement: str) -> str | None:
     return normalise_name(match[0]) if match else None
 
 
-def _packages_with_dependencies(requirements: Iterable[str]) -> set[str]:
-    """Return the packages that the requirements name, and all that their installed versions depend on."""
-    packages: set[str] = set()
-    pending = list(requirements)
-    while pending:
-        if (package := read_package_name(pending.pop())) and package not in packages:
-            packages.add(package)
-            pending += list_installed_dependencies(package)
-    return packages
+def find_dependencies(packages: Iterable[str]) -> tuple[list[str], set[str]]:
+    """Return some packages with all that they depend on, and those for which a dependent gives a URL."""
+    found = list(map(normalise_name, packages))
+    with_url = set()
+    for package in found:
+        for line in _list_installed_dependencies(package):
+            if (name := read_package_name(line)) is None:
+                continue
+            if name not in found:
+                found.append(name)
+            if "@" in line:
+                with_url.add(name)
+    return found, with_url
 
 
-def list_installed_dependencies(package: str) -> list[str]:
+def _list_installed_dependencies(package: str) -> list[str]:
     """Return a package's requirements without those of its extras, or none if it is not installed."""
     try:
         requirements = metadata.requires(package) or []

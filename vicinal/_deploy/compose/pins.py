@@ -11,8 +11,8 @@ from urllib.parse import parse_qs, urlsplit
 
 from vicinal._base.spelling import choose_spelling
 from vicinal._deploy.compose.missing_packages import (
+    find_dependencies,
     list_image_packages,
-    list_installed_dependencies,
     list_missing_packages,
     normalise_name,
     read_package_name,
@@ -33,7 +33,7 @@ def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
     from_urls = list(filter(_read_origin, imported))
     replaced = [package for package in from_urls if _is_stated(package, stated)]
     # pip refuses a second URL for a package, so one that a dependent gives stands alone.
-    _, with_url = _find_dependencies([package for package in from_urls if package not in replaced])
+    _, with_url = find_dependencies([package for package in from_urls if package not in replaced])
     settled = list_image_packages() | with_url
     pins = []
     for package in imported:
@@ -41,7 +41,7 @@ def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
             settled.add(normalise_name(package))
             # PyPI has no local versions such as 2.5.0+cpu.
             pins.append(_pin_origin(package) or f"{package}=={metadata.version(package).partition('+')[0]}")
-    needed, with_url = _find_dependencies(from_urls)
+    needed, with_url = find_dependencies(from_urls)
     unsettled = [package for package in needed if package not in settled | with_url]
     further = [_pin_origin(package) for package in unsettled if not _is_stated(package, stated)]
     return [*pins, *filter(None, further), *stated]
@@ -64,21 +64,6 @@ def _locate_source(url: str) -> tuple[str | None, str, list[str] | None]:
     parts = urlsplit(url)
     path = parts.path.partition("@")[0].removesuffix(".git")
     return parts.hostname, path, parse_qs(parts.fragment).get("subdirectory")
-
-
-def _find_dependencies(packages: Sequence[str]) -> tuple[list[str], set[str]]:
-    """Return some packages with all that they depend on, and those for which a dependent gives a URL."""
-    found = list(map(normalise_name, packages))
-    with_url = set()
-    for package in found:
-        for line in list_installed_dependencies(package):
-            if (name := read_package_name(line)) is None:
-                continue
-            if name not in found:
-                found.append(name)
-            if "@" in line:
-                with_url.add(name)
-    return found, with_url
 
 
 def _read_origin(package: str) -> dict[str, Any] | None:

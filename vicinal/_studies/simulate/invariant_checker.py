@@ -125,6 +125,14 @@ class InvariantChecker(abc.ABC):
     def _check_result(self, agent: AgentDriver, where: str) -> None:
         """Check the result of an agent that has finished."""
 
+    def _compare_result(self, agent: AgentDriver, reference: ReferenceRun, where: str) -> None:
+        """Check that an agent stopped in the same round, and with the same result, as in lockstep."""
+        if agent.round + 1 != (rounds := reference.count_rounds(agent.id)):
+            self.record_violation(f"{where}: stopped; in lockstep it stops in round {rounds - 1}")
+        expected = reference.results[agent.id]
+        if repr(agent.result) != repr(expected):  # a float's repr is exact, and tells -0.0 from 0.0
+            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
+
     def check_final_state(self, world: SimulatedWorld) -> None:
         """Check the invariants that must hold once every agent has finished and left the network."""
         for island in self._islands:
@@ -210,11 +218,7 @@ class SyncInvariantChecker(InvariantChecker):
                 self.record_violation(f"{where}: neighbour {j} is in round {incarnation.agent.round}")
 
     def _check_result(self, agent: AgentDriver, where: str) -> None:
-        if agent.round + 1 != (rounds := self._reference.count_rounds(agent.id)):
-            self.record_violation(f"{where}: stopped; in lockstep it stops in round {rounds - 1}")
-        expected = self._reference.results[agent.id]
-        if bit_exact_repr(agent.result) != bit_exact_repr(expected):
-            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
+        self._compare_result(agent, self._reference, where)
 
     def check_final_state(self, world: SimulatedWorld) -> None:
         """Run the common final checks and verify that the agents stopped together if they do in lockstep."""
@@ -222,11 +226,3 @@ class SyncInvariantChecker(InvariantChecker):
         rounds = {agent.round for agent in world.agents.values()}
         if len(rounds) > len(set(map(self._reference.count_rounds, world.agents))):
             self.record_violation(f"the agents stopped in rounds {sorted(rounds)}")
-
-
-def bit_exact_repr(value: object) -> str:
-    """Convert a value to a string, so that comparing such strings compares floats bit for bit.
-
-    This works because a float's ``repr`` is exact and distinguishes -0.0 from 0.0.
-    """
-    return repr(value)

@@ -6,14 +6,16 @@ agents of a connected component.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
+
+import networkx as nx
 
 from vicinal._results.judge.components import components_from_reports, valid_reports
 from vicinal._results.judge.result_defaults import fill_report_defaults
 from vicinal._studies.simulate.instances import SimulationInstance
-from vicinal._studies.simulate.invariant_checker import InvariantChecker, bit_exact_repr
+from vicinal._studies.simulate.invariant_checker import InvariantChecker
 from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS
 from vicinal.errors import RunFailed
 from vicinal.node._driver.states import JOINING
@@ -111,11 +113,7 @@ class MembershipInvariantChecker(InvariantChecker):
             return
         for violation in reference.broken:
             self.record_violation(f"{where}: its component fails even in lockstep: {violation}")
-        if agent.round + 1 != (rounds := reference.count_rounds(agent.id)):
-            self.record_violation(f"{where}: stopped; in lockstep it stops in round {rounds - 1}")
-        expected = reference.results[agent.id]
-        if bit_exact_repr(agent.result) != bit_exact_repr(expected):
-            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
+        self._compare_result(agent, reference, where)
 
     def _component_configs(self, agent: AgentDriver, where: str) -> dict[AgentId, AgentConfig]:
         """Return the configurations of the agents in the same connected component as ``agent``.
@@ -183,8 +181,10 @@ class MembershipInvariantChecker(InvariantChecker):
         except RunFailed as error:
             self.record_violation(f"at the end, according to the final reports: {error}")
         if self._is_asynchronous:
-            for group in surviving_components(world):
-                self._check_guarantees({i: world.agents[i] for i in group})
+            agents = world.agents
+            survivors = nx.Graph({i: agents.keys() & agent.peers for i, agent in agents.items()})
+            for component in nx.connected_components(survivors):
+                self._check_guarantees({i: agents[i] for i in sorted(component)})
             self._check_conditions(world)
 
     def _check_guarantees(self, agents: Mapping[AgentId, AgentDriver]) -> None:
@@ -209,21 +209,3 @@ def restrict_neighbours(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentC
     """Return an agent's configuration with its neighbours restricted to ``peers``."""
     absent = tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in peers)
     return replace(part, hears=peers, heard_by=peers, absent=absent)
-
-
-def surviving_components(world: SimulatedWorld) -> Iterable[list[AgentId]]:
-    """Yield the connected components of the agents that remain in the simulation. Each agent is linked to the
-    neighbours that it counts as present.
-    """
-    agents, visited = world.agents, set[str]()
-    for start in agents:
-        if start in visited:
-            continue
-        group, fringe = set[str](), [start]
-        while fringe:
-            i = fringe.pop()
-            if i in agents and i not in group:
-                group.add(i)
-                fringe.extend(agents[i].peers)
-        visited |= group
-        yield sorted(group)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import TYPE_CHECKING, Any
+
+from vicinal._caller.request.keywords import SettingKeywords
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     from vicinal._caller.request.keywords import AgentArgument
-    from vicinal.node._async.conditions import Condition
 
 
-class SweepKeywords(TypedDict, total=False):
+class SweepKeywords(SettingKeywords, total=False):
     """The ``ProblemKeywords`` of ``run`` and its agent. A function may draw the inputs and the rules."""
 
     agent: AgentArgument | None
@@ -20,11 +21,3 @@ class SweepKeywords(TypedDict, total=False):
     utilities: Any
     capacities: Any
     environment: Mapping[str, Any] | Callable[..., Any] | None
-    faults: Mapping[str, Any] | None
-    duration: float | None
-    fifo: bool | None
-    always: Sequence[Condition] | None
-    eventually: Sequence[Condition] | None
-    expected: Any
-    world: str | Callable[..., Any] | None
-    links: Mapping[str, Any] | None
