@@ -1,1 +1,1 @@
-"""Runs on other machines: Docker Compose, Kubernetes and Dask."""
+"""Runs on other machines: Docker Compose, Kubernetes, machines that only have vicinal, and Dask."""
