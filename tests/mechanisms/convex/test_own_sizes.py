@@ -11,6 +11,7 @@ import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.convex import instances
 from vicinal.mechanisms.convex._evaluation.nearest_optimum import AgentOptimum
+from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol import agent
 from vicinal.mechanisms.convex._protocol.convex_program import ConvexProgram
 from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
@@ -218,3 +219,27 @@ def test_an_unsettled_barely_used_plant_that_sets_the_price_fails_with_a_cure(ea
         f"c's use of the limit balance is off by {abs(result.allocation['c'][0] + 500):.3g},"
     )
     assert follow_advice(environment, sentence).allocation["c"] == pytest.approx([-500], rel=1e-3)
+
+
+def idle_at_a_tie():
+    """Return plants of which three fill the load exactly. The fourth starts at their price of 0.05."""
+    plants = {"a": (0.035, 2e-5, 0, 50), "b": (0.05, 0, 10, 50), "c": (0.02, 2e-5, 10, 60)}
+    plants |= {"idle": (0.05, 1e-4, 0, 20), "reserve": (1, 0, 0, 160)}
+    keys = ("linear", "quadratic", "low", "high")
+    agents = {i: {"device": "generator", **dict(zip(keys, row, strict=True))} for i, row in plants.items()}
+    town = [{"device": "load", "power": 160}, agents.pop("reserve")]
+    return balance(town=town, **agents)
+
+
+def test_the_central_solvers_noise_is_no_output_of_a_plant_that_is_idle_at_a_tie():
+    result = clear(idle_at_a_tie())
+    assert result.passed, result.verdict
+    assert result.allocation["idle"] == pytest.approx([0], abs=1e-3)
+
+
+def test_an_error_stands_if_the_finest_solve_fails(earlier_search, monkeypatch):
+    solve = ConvexPlanner.solve_optimum
+    monkeypatch.setattr(
+        ConvexPlanner, "solve_optimum", lambda *problem, finest=False: None if finest else solve(*problem)
+    )
+    assert list_coarse_answers(clear(small_beside_large(0.06)))

@@ -1,6 +1,7 @@
 """Test that VCG taxes are right beside a large scale, and that the judge shares no market with the agents."""
 
 from dataclasses import replace
+from itertools import pairwise
 
 import numpy as np
 import pytest
@@ -9,6 +10,7 @@ from scipy.optimize import minimize_scalar
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers
 from tests.mechanisms.vcg import problems, reference
+from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol import vcg as devices
 from vicinal.mechanisms.goods._protocol import vcg as goods
 from vicinal.mechanisms.network._protocol import vcg as flows
@@ -187,3 +189,33 @@ def test_the_central_solvers_noise_is_no_tax_where_nothing_is_traded():
     result = vicinal.run({"town": ["wind", "gas"]}, mechanism, **problem, lockstep=True, out=False)
     assert result.passed, result.verdict
     assert list(result.taxes.values()) == pytest.approx([0, 0, 0], abs=1e-6)
+
+
+def test_the_central_solvers_noise_is_no_tax_beside_costs_that_nobody_pays():
+    # Wind covers both towns through lines that are just full, so nobody sheds load or burns gas.
+    town = [{"device": "load", "power": 10}, {"device": "generator", "linear": 1000, "high": 10}]
+    devices = {
+        "wind": {"device": "generator", "high": 40},
+        "near": town,
+        "far": [*town, {"device": "generator", "linear": 35, "high": 60}],
+        "gas": {"device": "generator", "linear": 20, "high": 100},
+    }
+    row = list(devices)
+    lines = {
+        f"line{k}": {"lower": -rating, "upper": rating, "agents": row[k:]}
+        for k, rating in enumerate([20, 10, 10], 1)
+    }
+    environment = {"periods": 1, "price_cap": 2000, "limits": {"balance": {"equal": 0}, **lines}}
+    mechanism = {"name": "clearing", "payments": "vcg"}
+    problem = {"utilities": devices, "environment": environment}
+    result = vicinal.run(list(pairwise(row)), mechanism, **problem, lockstep=True, out=False)
+    assert result.passed, result.verdict
+    assert [result.taxes["near"], result.taxes["far"]] == pytest.approx([0, 0], abs=1e-6)
+
+
+def test_taxes_are_still_compared_if_the_finest_solve_fails(monkeypatch):
+    solve = ConvexPlanner.solve_optimum
+    monkeypatch.setattr(
+        ConvexPlanner, "solve_optimum", lambda *problem, finest=False: None if finest else solve(*problem)
+    )
+    assert run(problems.garage(3)).payment_agents == 3

@@ -13,6 +13,10 @@ from scipy import sparse
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
 
+_TOLERANCE = 1e-11
+# The least duality gap that a float64 can show in a cost of the order 1: about five of its steps.
+_FINEST_GAP = 1e-15
+
 
 class ClarabelResult(NamedTuple):
     """The result of one solver call: the last iterate, the solver's status, and each row's multiplier."""
@@ -37,10 +41,13 @@ def list_cones(program: ConvexProgram) -> list[Any]:
 
 
 def prepare_conic_solver(
-    square: Any, rows: Any, right: Array, cones: list[Any]
+    square: Any, rows: Any, right: Array, cones: list[Any], *, finest: bool = False
 ) -> Callable[[Array], ClarabelResult]:
     """Set up Clarabel, and return a function that solves the conic program for a given linear cost vector.
     ``square`` is the upper triangle of the quadratic cost matrix.
+
+    With ``finest``, the solver goes on until only rounding is left of its duality gap. If it stalls before
+    that, its answer counts as solved only if it meets the usual tolerance.
     """
     if not square.shape[0]:
         return lambda linear: ClarabelResult(linear, "Solved", np.zeros(len(right)))
@@ -49,7 +56,11 @@ def prepare_conic_solver(
     def set_up(linear: Array) -> Any:
         settings = clarabel.DefaultSettings()
         settings.verbose = settings.presolve_enable = False
-        settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
+        settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = _TOLERANCE
+        if finest:
+            settings.tol_gap_abs = settings.tol_gap_rel = _FINEST_GAP
+            settings.reduced_tol_gap_abs = settings.reduced_tol_gap_rel = _TOLERANCE
+            settings.reduced_tol_feas = _TOLERANCE
         settings.direct_solve_method = "qdldl"  # this method is single-threaded, so results are reproducible
         return clarabel.DefaultSolver(square, linear, rows, right, cones, settings)
 
