@@ -105,6 +105,7 @@ class Judge(NamedTuple):
         scale: a ``stopping.scale`` that permits the error, if the tolerance refers to that key.
         is_absolute: whether a stated tolerance bounds the error itself, so that a tight one removes it.
         can_be_cut_short: whether a limit of two rounds fails the run.
+        default_shrinks: whether the default tolerance follows the small quantity, which removes the error.
     """
 
     run: Callable
@@ -113,6 +114,7 @@ class Judge(NamedTuple):
     key: str = "stopping.tolerance"
     is_absolute: bool = False
     can_be_cut_short: bool = True
+    default_shrinks: bool = False
 
 
 JUDGES = {
@@ -125,7 +127,9 @@ JUDGES = {
     "network-market": Judge(run_network_market, 1e-2),
     "clearing": Judge(run_clearing, 1e-5),
     "vcg": Judge(run_vcg, 1e-5),
-    "dynamic-game": Judge(run_dynamic_game, 1e-5, key="mechanism.tolerance", can_be_cut_short=False),
+    "dynamic-game": Judge(
+        run_dynamic_game, 1e-5, key="mechanism.tolerance", can_be_cut_short=False, default_shrinks=True
+    ),
 }
 every_judge = pytest.mark.extended("the rule itself is in the core", but=["expected", "mean", "trimmed"])
 
@@ -138,7 +142,7 @@ def count_coarse_answers(result):
 @pytest.mark.parametrize("name", JUDGES)
 def test_a_tolerance_at_or_below_the_default_accepts_nothing(name):
     judge = JUDGES[name]
-    assert count_coarse_answers(judge.run(overrides={})) == 1
+    assert count_coarse_answers(judge.run(overrides={})) == (0 if judge.default_shrinks else 1)
     for tolerance in (1e-6, 9e-7):
         result = judge.run(overrides={judge.key: tolerance})
         if judge.is_absolute:
