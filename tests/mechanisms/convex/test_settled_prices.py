@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+import cvxpy
 import numpy as np
 import pytest
 
@@ -88,6 +89,12 @@ def shedding():
     """The third plant is 0.01 below its capacity, so its cost is the price."""
     devices = {"a": plant(10, 70), "b": plant(13, 140), "c": plant(15, 90)}
     return Problem(devices | {"town": [load(299.99), plant(10_000, 300)]}, {"limits": BALANCE}, [15])
+
+
+def log_buyer(weight, size, high):
+    """A model with cones. At the price p it buys ``weight / p - size``."""
+    use = cvxpy.Variable(len(weight))
+    return vicinal.program(use, -np.array(weight) @ cvxpy.log(1 + use / size), [use >= 0, use <= high])
 
 
 def run(problem, search="newton", overrides=None, **options):
@@ -186,6 +193,22 @@ class TestTheSearch:
         before = run(problem, search)
         assert list_coarse_answers(now) == []
         assert before.steps <= now.steps <= before.steps + 5
+
+    def test_admm_with_cones_ends_at_the_noise_of_its_solvers(self):
+        # Without that end, it takes about 300 rounds.
+        weights, cable = np.array([[2.0, 5.0], [3.0, 4.0]]), np.array([4.0, 6.0])
+        devices = {name: log_buyer(weight, 1, cable) for name, weight in zip("ab", weights, strict=True)}
+        environment = {"periods": 2, "tariff": 0, "limits": {"cable": {"upper": cable.tolist()}}}
+        result = run(Problem(devices, environment, []), "admm")
+        assert result.passed
+        assert list_prices(result) == pytest.approx(weights.sum(0) / (cable + 2), rel=1e-5)
+        assert result.rounds < 200
+
+    def test_admm_with_cones_goes_on_through_noise_while_its_prices_move(self):
+        problem = three_buses()
+        problem.devices.update(zb=log_buyer([20], 1, 10), za=plant(0, 1))
+        result = run(problem, "admm")
+        assert (result.passed, is_right(result, problem)) == (True, True)
 
     def test_it_takes_at_most_eight_more_steps(self, monkeypatch):
         monkeypatch.setattr(price_search, "_must_settle", lambda task, state: False)

@@ -25,6 +25,7 @@ from vicinal.mechanisms.convex._protocol.price_search import (
     CommonScales,
     PriceSearchState,
     PriceSearchTask,
+    SharedLimits,
     agree_on_scales,
     solve_linear_or_nan,
 )
@@ -45,6 +46,9 @@ _FINEST_ACCURACY = 1e-10
 _SMALL_AGENT_RATIO = 1e3
 # It may take so many more steps while it lacks the usual accuracy, and afterwards as many as it has taken.
 _MAX_SETTLING_STEPS = 400
+# With cones, the solvers' noise often keeps it from that accuracy. So it ends after so many noisy steps
+# whose prices are still those of the last optimal state. Without cones, further steps do improve the prices.
+_MAX_NOISY_STEPS = 3
 
 
 def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
@@ -65,6 +69,7 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         )
     method, next_proof = _AdmmState(task, scales, squares, use_scale_sum / agents or 1.0), 0
     tolerance, last_price = task.tolerance, np.zeros(limits.lower.shape)
+    noisy_steps_left = np.inf
     overload_weight = min(1.0, largest_entry(scales.size) / (_SMALL_AGENT_RATIO * scales.resolution))
     for step in range(1, _MAX_STEPS + 1):
         state = yield from method.solve_proximal_step(step)
@@ -102,11 +107,14 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         task.observe(program.use(state.z), max(error, violation))
         yield state
         if state.status == "optimal":
-            has_settled = is_small_move(state, limits, last_price, state.price - last_price, SETTLING_MARGIN)
-            if accuracy <= (_USUAL_ACCURACY if has_settled else _FINEST_ACCURACY):
+            if accuracy <= (_USUAL_ACCURACY if _is_near(state, limits, last_price) else _FINEST_ACCURACY):
                 return
             tolerance = max(max(error, overload_weight * violation) / _REFINEMENT, _FINEST_ACCURACY)
-            last_price = state.price
+            last_price, noisy_steps_left = state.price, _MAX_NOISY_STEPS
+        elif task.has_cones and method.is_noisy and _is_near(state, limits, last_price):
+            noisy_steps_left -= 1
+            if not noisy_steps_left:
+                return
         if step % _PROBE_WAIT == 0:
             if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(scales.size):
                 return
@@ -124,6 +132,11 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
                 ).sum() - relief > task.tolerance * largest_entry(scales.size):
                     return
         method.advance(step, state.load)
+
+
+def _is_near(state: PriceSearchState, limits: SharedLimits, last_price: Array) -> bool:
+    """Return whether the prices have hardly moved from ``last_price``."""
+    return is_small_move(state, limits, last_price, state.price - last_price, SETTLING_MARGIN)
 
 
 def _sum_regrets(
@@ -185,6 +198,14 @@ class _AdmmState:
         # Anderson acceleration extrapolates from these past iterations. Each entry holds three things from
         # one iteration: the new ``self.state``, the residual and the new ``self.total``.
         self.history: list[Array] = []
+        # With exact solvers, the next ``residual_norm`` is at most this. Only a step without acceleration and
+        # with the same penalty has such a bound.
+        self.residual_bound = np.inf
+
+    @property
+    def is_noisy(self) -> bool:
+        """Whether the residual has grown by so much that the solvers' errors must be of its own size."""
+        return bool(self.residual_norm > 2 * self.residual_bound)
 
     def _scaled_price(self) -> Array:
         """Return ADMM's scaled dual variables, which are the prices divided by the penalty parameter.
@@ -252,18 +273,19 @@ class _AdmmState:
         """Move to the next ADMM iterate, or undo the last accelerated step if it increased the residual."""
         fallback, self.fallback = self.fallback, None
         if fallback is not None and self.residual_norm > fallback[2]:
-            self.state = fallback[0]
-            self.total = fallback[1]
+            self.state, self.total, self.residual_bound = fallback
             self.history = []
             return
         dual, before = self._scaled_price(), self.total
         self.state, self.total = self.history[-1][0], load + self.squares * dual
         self.history[-1][2] = self.total
+        self.residual_bound = self.residual_norm
         if step >= self.next_tuning:
             changed = self._tune_penalty(dual, self.total - before)
             self.next_tuning = (1.2 * step if changed else step) + _PENALTY_WAIT
         if len(self.history) > 2:
             self.fallback = self.state, self.total, self.residual_norm
+            self.residual_bound = np.inf
             # Avoid BLAS, whose rounding depends on the processor: all agents must compute the same ``total``.
             shift = (self.mix[:, None, None, None] * np.diff(self.history, axis=0)).sum(0)
             self.state, self.total = self.state - shift[0], self.total - shift[2]
