@@ -155,9 +155,7 @@ def test_the_figures_of_one_component_are_labelled():
 
 @pytest.mark.parametrize("mechanism", ["summary", "maxmin"])
 def test_components_with_their_own_capacities_get_no_notice(mechanism):
-    notices = []
-    play_apart(build_split_scenario(mechanism)).judge(warn=notices.append)
-    assert notices == []
+    assert play_apart(build_split_scenario(mechanism)).judge().notices == []
 
 
 class OwnMaxmin(Maxmin):
@@ -168,9 +166,8 @@ class OwnMaxmin(Maxmin):
 def test_a_subclass_whose_components_share_nothing_gets_no_notice():
     scenario = build_split_scenario("maxmin")
     scenario["mechanism"]["name"] = OwnMaxmin.name
-    notices = []
-    assert len(play_apart(scenario).judge(warn=notices.append).components) == 2
-    assert notices == []
+    result = play_apart(scenario).judge()
+    assert (len(result.components), result.notices) == (2, [])
 
 
 def test_waiting_is_not_advised_if_a_departure_cuts_the_graph():

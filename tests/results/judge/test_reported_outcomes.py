@@ -67,22 +67,24 @@ def test_a_subclass_that_changes_the_tax_passes_with_a_notice(subclass_scenario,
 
 def test_a_subclass_with_its_own_verify_gets_no_notice(subclass_scenario):
     scenario = subclass_scenario("clarke", protocols=DISCOUNT, verify=lambda self, evidence: [])
-    assert play(scenario).judge(warn=pytest.fail).passed
+    result = play(scenario).judge()
+    assert (result.passed, result.notices) == (True, [])
 
 
 def test_results_of_a_subclass_that_cannot_be_recomputed_give_a_notice(subclass_scenario):
     run = play(subclass_scenario("private-goods")).add("a1", "tax", 1.0).add("a2", "tax", -1.0)
     del run.reports["a2"]["result"]["message"]
-    notices = []
-    assert run.judge(warn=notices.append).passed
-    (notice,) = notices
+    result = run.judge()
+    assert result.passed
+    (notice,) = result.notices
     assert "cannot be recomputed (ValueError: agent a2" in notice
 
 
 @pytest.mark.extended(but=["apex-voting"])
 @pytest.mark.parametrize("mechanism", plugins.mechanism_names())
 def test_a_subclass_that_changes_nothing_gets_no_notice(mechanism, subclass_scenario):
-    assert play(subclass_scenario(mechanism)).judge(warn=pytest.fail).passed
+    result = play(subclass_scenario(mechanism)).judge()
+    assert (result.passed, result.notices) == (True, [])
 
 
 def test_a_component_with_a_missing_report_is_not_recomputed():
@@ -106,5 +108,5 @@ def test_a_thorough_evaluation_leaves_the_comparison_to_the_check():
 def test_a_subclass_from_an_installed_package_gets_a_notice_too(subclass_scenario, monkeypatch):
     run = play(subclass_scenario("clarke", protocols=DISCOUNT))
     monkeypatch.setattr(type(run.loaded), "_user_code_paths", lambda loaded: [])
-    notices = []
-    assert (run.judge(warn=notices.append).passed, len(notices)) == (True, 1)
+    result = run.judge()
+    assert (result.passed, len(result.notices)) == (True, 1)
