@@ -1,10 +1,11 @@
-"""Test how long async agents wait for a pod, and the notice on a replaced pod. No cluster is needed."""
+"""Test how long async agents wait for a pod, and that a replaced pod fails the run. No cluster is needed."""
 
 import json
 import sys
 
 import pytest
 
+import vicinal
 from tests.deploy.test_watch import PROGRESS, RUN
 from vicinal import RunFailed
 from vicinal._deploy.compose.project import ComposeOptions, write_project
@@ -50,8 +51,14 @@ def collect(loaded, starts, **added):
 
 @pytest.mark.parametrize("starts", [[BEGAN], [BEGAN, BEGAN + 21]], ids=["the run goes on", "it starts over"])
 def test_a_pod_that_is_replaced_during_the_run_fails_it(loaded, starts):
-    with pytest.raises(RunFailed, match=r"^agent b .* recovery.restart"):  # a has only restarted
+    with pytest.raises(RunFailed, match=r"^agent b .* recovery.on_state_loss"):  # a has only restarted
         collect(loaded, starts, replaced_at=BEGAN + 20)
+
+
+def test_agents_that_may_rejoin_survive_a_replaced_pod(loaded, tmp_path):
+    tolerant = load_scenario(tmp_path / "idle.toml", ['recovery.on_state_loss="rejoin"'])
+    assert collect(tolerant, [BEGAN], replaced_at=BEGAN + 20) == ([], {})
+    assert vicinal.run(tolerant, virtual=True, out=False).passed
 
 
 def test_a_pod_that_is_replaced_before_the_run_has_lost_nothing(loaded):

@@ -382,7 +382,8 @@ def test_async_agents_wait_for_a_late_pod(play, tmp_path):
     assert entry_point.main(["check", str(run_dir)]) == 0
 
 
-def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_process(play, lab, tmp_path):
+@pytest.mark.parametrize("may_rejoin", [False, True])
+def test_a_replaced_pod_fails_the_run_unless_its_agents_may_rejoin(play, lab, tmp_path, may_rejoin):
     def find_running_pod(index):
         selector = f"batch.kubernetes.io/job-completion-index={index}"
         return kubectl(
@@ -397,18 +398,21 @@ def test_a_notice_names_the_agent_of_a_replaced_pod_and_not_that_of_a_restarted_
 
     allow(lab, "edit")
     scenario = write_waiting_scenario(tmp_path, 'agent = "waiting:count_starts", duration = 600')
-    played = play(scenario=scenario, namespace=lab)
+    overrides = ['recovery.on_state_loss="rejoin"'] if may_rejoin else []
+    played = play(scenario=scenario, overrides=overrides, namespace=lab)
     signal_child(lab, wait_for_start(0, 1), "KILL")
     kubectl(lab, "delete", wait_for_start(1, 1))
     for pod in (wait_for_start(0, 2), wait_for_start(1, 1)):
         kubectl(lab, "exec", pod, "--", "touch", "/tmp/end")
-    assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
+    code = played.process.wait(WAIT)
+    said = played.said + (played.out / "result").read_text()
+    assert code == (0 if may_rejoin else 1), said
+    if not may_rejoin:
+        assert "agent b came back with an empty node.store" in said  # a has only restarted
+        return
     (run_dir,) = (played.out / "runs").iterdir()
     found = json.loads((run_dir / "result.json").read_text())
     assert found["values"] == {"a": 2, "b": 1}  # both have started twice, but b has forgotten that
-    (notice,) = [text for text in found["notices"] if "node.store" in text]
-    assert notice.startswith("agent b came back")
-    assert "agent b came back" in (played.out / "result").read_text()
     assert entry_point.main(["check", str(run_dir)]) == 0
 
 

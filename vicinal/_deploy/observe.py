@@ -268,8 +268,7 @@ async def _collect_final_reports(
             session.has_ended = True
         if collector.failure is not None:
             raise collector.failure
-        if not loaded.spec.recovery.restart:
-            collector.require_kept_stores()
+        collector.require_kept_stores()
         seconds: float | None = time.monotonic() - started
         if options.times_from_last_join:
             seconds = last_join.seconds_until(ended_at)

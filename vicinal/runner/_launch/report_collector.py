@@ -94,6 +94,7 @@ class ReportCollector:
         first = next(iter(parts.values()))
         self._async_rules = first.rules if has_async_agents(first.rules) else None
         self._keeps_arrays = keeps_arrays(first.rules)
+        self._may_rejoin = first.rejoins
         self._began = math.inf  # the monotonic time of the async agents' time zero, from their reports
         self._began_unix = math.inf  # the earliest time zero that their statuses have stated
         self._replaced_at: dict[str, float] = {}  # agent -> the Unix time at which it got a new pod
@@ -184,12 +185,15 @@ class ReportCollector:
             self._warn(Notice("faults", text))
 
     def require_kept_stores(self) -> None:
-        """Raise ``RunFailed`` if the pod of an async agent was replaced after the run had begun."""
+        """Raise ``RunFailed`` if the pod of an async agent was replaced after the run had begun, unless the
+        scenario lets agents rejoin without their state."""
+        if self._may_rejoin:
+            return
         if lost := sorted(agent for agent, at in self._replaced_at.items() if at > self._began_unix):
             raise RunFailed(
                 f"agent {format_name_list(lost)} came back with an empty node.store, because its pod was "
                 "replaced during the run; repeat the run, or if your agents can recover from that, set "
-                "recovery.restart = true"
+                'recovery.on_state_loss = "rejoin"'
             )
 
     def describe_stall(self, timeout: float = math.inf) -> str:
