@@ -111,7 +111,7 @@ KEYS = {
     "recovery.restart": ({"protocol": True, "async": False}, (may_crash, {}), REFUSED),
     "recovery.durable": ("snapshot", (has_stores, {}), REFUSED),
     "recovery.on_down": ("continue", (config, {}), REFUSED),
-    "recovery.on_state_loss": ("rejoin", (config, FREE), REFUSED),
+    "recovery.on_state_loss": ("rejoin", (config, FREE), (config, {})),
     "recovery.grace": (3.0, (config, {"recovery.on_down": "continue"}), REFUSED),
     "recovery.capacity": ("whole", NOTICE, REFUSED),
     "record.every": (2, (rows, {}), (rows, {})),

@@ -40,10 +40,10 @@ async def test_every_start_of_an_agent_names_what_is_missing(make_garage, caplog
 async def test_the_agents_of_a_new_network_start_only_with_keys(make_garage, capsys):
     garage = make_garage(options=())
     assert f"vicinal network set-keys '{garage.folder}' NAME=KEY" in capsys.readouterr().out
-    await garage.serve()
     with pytest.raises(vicinal.UserError, match=r"has no keys yet.*network key --state.*set-keys"):
         await garage.join("a")
     assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    await garage.serve()
     a, *_ = [await garage.join(member) for member in "abc"]
     await a.feed.until(confirmed(members=3))
 
