@@ -102,7 +102,7 @@ def main(arguments: argparse.Namespace) -> int:
         quiet=arguments.quiet,
         every=LINE_EVERY,
         tick=loaded._tick_seconds,
-        nodes=loaded._user_nodes,
+        nodes=loaded.nodes,
     ) as progress:
         options = ObserveOptions(
             arguments.out,

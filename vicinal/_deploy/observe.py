@@ -180,7 +180,7 @@ async def record_external_run(
         ):
             if options.prepare is not None:
                 await options.prepare()
-            with name_agents_in_errors(RunFailed, loaded._user_nodes):
+            with name_agents_in_errors(RunFailed, loaded.nodes):
                 collector, seconds = await _collect_final_reports(loaded, access, address, run_dir, options)
         if session is not None:
             session.note_machines(collector.reports, options.warn, is_recorded=bool(loaded.recorded))

@@ -94,7 +94,7 @@ class NoticeCollector:
         """Return ``warn`` if it is a collector, or else one that begins with the notices from loading."""
         if isinstance(warn, cls):
             return warn
-        return cls(skip_ignored(loaded, warn), list(loaded.notes), loaded._user_nodes)
+        return cls(skip_ignored(loaded, warn), list(loaded.notes), loaded.nodes)
 
     def __call__(self, text: str) -> None:
         from vicinal.topologies._graphs.agent_names import name_agents_in

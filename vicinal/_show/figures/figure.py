@@ -454,7 +454,7 @@ def _all_panels(
     runs: Sequence[PlottedRun], panel_names: Sequence[str], options: _PanelOptions, x: Sequence[str]
 ) -> list[FigurePanel]:
     """Return the panels for the first horizontal axis, and then those with curves for each further one."""
-    ids = {str(node): agent for run in runs for agent, node in run.loaded._user_nodes.items()}
+    ids = {str(node): agent for run in runs for agent, node in run.loaded.nodes.items()}
     options = replace(options, agents=[ids.get(str(name), name) for name in options.agents])
     count = len(band_panels.group_by_label(runs)) if runs[0].in_band else len(runs)
     if count > MAX_RUNS:

@@ -262,7 +262,7 @@ def _draw_labelled_graph(
     """Draw the k-th graph with the labels that fit, and return the notes that stand below the panel."""
     run, values = placed.runs[k], placed.values[k]
     position_of = dict(zip(run.loaded.graph, placed.spots[k], strict=True))
-    names = {i: name_agent(i, run.loaded._user_nodes) for i in position_of}
+    names = {i: name_agent(i, run.loaded.nodes) for i in position_of}
     size = _node_diameter(placed.spots[k], inches)
     are_labelled = len(names) <= MAX_LABELLED_NODES and size >= _MIN_LABELLED_DIAMETER
     have_values = are_labelled and _choose_value_font(values, size) >= _MIN_VALUE_POINTS

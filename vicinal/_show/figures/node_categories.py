@@ -34,7 +34,7 @@ def find_returned_categories(runs: Sequence[PlottedRun]) -> Categories:
     values = [value for by_agent in returned for value in by_agent.values()]
     if any(type(value) is int and abs(value) >= 10**_MAX_NAME_LENGTH for value in values):
         return []
-    nodes = {node for run in runs for node in run.loaded._user_nodes.values()}
+    nodes = {node for run in runs for node in run.loaded.nodes.values()}
     others = [value for value in values if type(value) not in (int, float)]
     if others:
         are_names = all(isinstance(x, str | bool | Enum) or _is_tuple_node(x, nodes) for x in others)
@@ -49,7 +49,7 @@ def _read_return_values(run: PlottedRun) -> dict[str, Any]:
     stored = run.result.numbers.get("values") if run.loaded._runs_function else None
     if not stored or list_files(stored):
         return {}
-    ids = {node: agent for agent, node in run.loaded._user_nodes.items()}
+    ids = {node: agent for agent, node in run.loaded.nodes.items()}
     return {ids.get(node, node): x for node, x in run.result.values.items() if x is not None}
 
 

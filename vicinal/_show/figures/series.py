@@ -136,7 +136,7 @@ def series_of_quantity(
                 quantity.target,
                 "steps-post" if run.loaded._has_async_agents else "default",
                 _describe_endings(run, quantity.name, k) | departures if quantity.of == "agent" else {},
-                nodes=run.loaded._user_nodes,
+                nodes=run.loaded.nodes,
             )
         )
         for k in range(count)

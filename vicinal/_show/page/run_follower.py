@@ -158,7 +158,7 @@ class RunFollower:
             setbacks = series.describe_setbacks() or "all seeds have passed"
             self._series_note = f"This is seed {self.scene.meta['seed']} of a series; {setbacks}"
         if outcome is not None and self.scene.loaded._has_async_agents:
-            nodes = self.scene.loaded._user_nodes
+            nodes = self.scene.loaded.nodes
             self._diagram = [
                 (
                     at,
@@ -378,7 +378,7 @@ class RunFollower:
             events.append({**event, "agents": indices})
             if "links" in event or "groups" in event:
                 events[-1]["links"] = self._index_links(event)
-            if nodes := self.scene.loaded._user_nodes:
+            if nodes := self.scene.loaded.nodes:
                 events[-1]["text"] = name_agents_in(event["text"], nodes)
         return events
 

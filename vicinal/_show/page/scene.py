@@ -112,7 +112,7 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         **_describe_drawn_agents(loaded, legend, index_of),
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
         "network": _describe_shared_links(legend, index_of),
-        **describe_drawing(loaded._stored_attributes, agents, edges, loaded._user_nodes),
+        **describe_drawing(loaded._stored_attributes, agents, edges, loaded.nodes),
         **({"traced": True} if loaded.spec.record.trace else {}),
     }
     if quantity is not None and quantity.share and not quantity.relative:
@@ -199,10 +199,10 @@ def _describe_drawn_agents(
 ) -> dict[str, object]:
     """Describe the agents that the page draws. ``index_of`` gives each one's index."""
     recorded = loaded.recorded
-    names = {i: name_agent(i, loaded._user_nodes) for i in index_of}
+    names = {i: name_agent(i, loaded.nodes) for i in index_of}
     labels = {i: label for i, label in loaded.labels.items() if label != names.get(i)}
     return {
-        **({"nodes": list(names.values())} if loaded._user_nodes else {}),
+        **({"nodes": list(names.values())} if loaded.nodes else {}),
         "shown": len(index_of),
         "unrecorded": [k for i, k in index_of.items() if i not in recorded],
         "labels": {i: labels[i] for i in index_of if i in labels},

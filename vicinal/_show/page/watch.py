@@ -94,7 +94,7 @@ def has_stale_records(meta: Mapping[str, Any], loaded: LoadedScenario) -> bool:
 def list_return_values(result: Result, loaded: LoadedScenario, agents: Sequence[str]) -> list[str | None]:
     """Return the text of what each agent's protocol function returned, or None where it did not return."""
     values = result.values
-    nodes = [(loaded._user_nodes or {}).get(agent, agent) for agent in agents]
+    nodes = [loaded.nodes.get(agent, agent) for agent in agents]
     return [describe(values[node]) if node in values else None for node in nodes]
 
 

@@ -63,9 +63,7 @@ def read_game_arguments(
     if loaded is not source:  # whose notices the caller has seen
         for notice in loaded.notes:
             skip_ignored(loaded, log_notice)(notice)
-    return GameArguments(
-        loaded, resolve_agent_names(loaded, () if agents is None else agents), loaded._user_nodes
-    )
+    return GameArguments(loaded, resolve_agent_names(loaded, () if agents is None else agents), loaded.nodes)
 
 
 def _require_mechanism_or_agents(call: str, second: object) -> None:

@@ -49,7 +49,7 @@ def _build_failure(
     if result.run_dir is not None:
         paragraphs.append(f"The run is stored in {result.run_dir}.")
         if events := [TraceEvent(*event) for event in read_diagram(Path(result.run_dir))]:
-            diagram = draw_diagram(events, loaded.agents, loaded._user_nodes)
+            diagram = draw_diagram(events, loaded.agents, loaded.nodes)
             paragraphs.append(diagram)
     failure = Failure(
         "\n\n".join(paragraphs),
@@ -73,10 +73,10 @@ def _describe_waits(run_dir: Path, loaded: LoadedScenario) -> str:
         return ""
     reports = read_all_final_reports(run_dir, loaded.agents, some=True)
     lines = "".join(f"\n{sentence}" for sentence in describe_reported_waits(reports))
-    return name_agents_in(lines, loaded._user_nodes)
+    return name_agents_in(lines, loaded.nodes)
 
 
 def _read_traced_run(run_dir: Path, loaded: LoadedScenario, run: str) -> TracedRun:
     agent = import_object(loaded.rules["function"])
-    setup = Setup(loaded.parts(run), Nodes(loaded._user_nodes.items()), agent, duration=0.0)
+    setup = Setup(loaded.parts(run), Nodes(loaded.nodes.items()), agent, duration=0.0)
     return TracedRun.from_setup(setup, RunTrace.read(run_dir, loaded))
