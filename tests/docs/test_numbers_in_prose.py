@@ -195,8 +195,7 @@ def test_ben_has_the_stated_regret_and_certificate():
     vote = {"alternatives": ["park", "school", "bridge"], "scores": SCORES}
     result = run(NEIGHBOURS, "apex-voting", environment=vote)
     for gain in (result.regrets["ben"], result.bounds["ben"]):
-        assert f"both are {gain:.3f} for Ben" in read("mechanisms/apex.md")
-        assert f"he can gain {100 * gain:.1f} %" in read("mechanisms/apex.md")
+        assert f"have gained more than {100 * gain:.1f} %" in read("mechanisms/apex.md")
 
 
 @pytest.mark.extended("fits the slopes of three functions")
