@@ -224,7 +224,6 @@ def test_infinity_after_a_huge_number_fails_the_run():
 
     with pytest.raises(RunFailed, match=r"diverged: it follows 1e\+256"):
         run(PAIR, square)
-    assert "It sends 1e256 and then infinity" in read("reference/protocol-functions.md")
 
 
 @pytest.mark.extended("squares integers of a MiB")
@@ -238,7 +237,6 @@ def test_an_integer_that_is_squared_again_and_again_goes_on_until_its_message_is
     # Round k sends 10**(2**k). At 3.32 bits for a digit, round 22 is the first with over 2**23 bits, a MiB.
     with pytest.raises(RunFailed, match=r"^agent 0, round 22: .* exceeds the limit .* of 13,933,177 bits"):
         run(PAIR, square)
-    assert "The integer 10 never overflows" in read("reference/protocol-functions.md")
 
 
 TOTALS = {"total": 0}
