@@ -55,9 +55,10 @@ def build_vote(agents: int, alternatives: int, rounds: int = 20) -> Arguments:
     return build({"kind": "alternatives", "alternatives": alternatives, **SCORES}, {"rounds": rounds}, agents)
 
 
-def build_items(agents: int, items: int) -> Arguments:
-    """Build a scenario that assigns one item to each agent."""
-    return build({"kind": "items", "items": items, **SCORES}, {"rounds": 20}, agents)
+def build_items(agents: int, items: int, *, total: bool = False) -> Arguments:
+    """Build a scenario that assigns one item to each agent, by bids or by the highest ``total``."""
+    mechanism = {"rule": "total"} if total else {"rounds": 20}
+    return build({"kind": "items", "items": items, **SCORES}, mechanism, agents)
 
 
 def build_partners(agents: int, partners: int) -> Arguments:
@@ -157,6 +158,7 @@ PROBLEMS: dict[str, Callable[[int, int], Arguments]] = {
     "apex-voting": build_vote,
     "apex-voting-3000-rounds": partial(build_vote, rounds=3000),
     "apex-allocation": build_items,
+    "apex-allocation-total": partial(build_items, total=True),
     "apex-matching": build_partners,
     **{name: partial(build_types, name) for name in ("fair", "fair-bayesian", "clarke", "peak-price")},
     **{name: partial(build_links, name) for name in ("unicast", "multicast", "linear")},

@@ -23,6 +23,7 @@ class ProblemSize:
         degree: the largest number of neighbours from which an agent receives messages.
         numbers: how many numbers all private inputs contain together.
         private: each agent's private input.
+        repeated_numbers: how many of the ``numbers`` repeat a table that several inputs share.
     """
 
     agents: int = 0
@@ -30,6 +31,7 @@ class ProblemSize:
     degree: int = 0
     numbers: int = 0
     private: Mapping[AgentId, PrivateInput] = field(default_factory=dict, repr=False)
+    repeated_numbers: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -100,6 +100,40 @@ def test_lockstep_is_not_refused_for_messages_that_it_does_not_encode(monkeypatc
         _limits.require_within_limits(loaded, _limits.ExecutionMode("virtual"))
 
 
+def build_items_with(agents, items, **environment):
+    source = wide.build_items(agents, items)["source"]
+    source["environment"] |= environment
+    return source
+
+
+HALF_FORBIDDEN = {
+    agent: [str(item + 1) for item in range(k % 2, 150, 2)] for k, agent in enumerate(wide.name_agents(150))
+}
+CUT_SHORT = {"mechanism": {"rounds": 5000}, "stopping": {"max_rounds": 5}}
+
+
+@pytest.mark.parametrize(
+    ("source", "peak"),
+    [
+        (wide.build_items(40, 600)["source"] | {"mechanism": {"rounds": 4}}, 32),
+        (wide.build_items(30, 1000, total=True)["source"], 61),
+        (wide.build_partners(5, 300)["source"], 46),
+        (wide.build_items(100, 100)["source"] | CUT_SHORT, 6),
+        (build_items_with(30, 1000, capacities=[1] * 30 + [0] * 970), 6),
+        (build_items_with(150, 150, forbidden=HALF_FORBIDDEN) | {"mechanism": {"rounds": 4}}, 13),
+    ],
+    ids=["many items", "total", "unequal sides", "cut short", "closed items", "forbidden pairs"],
+)
+def test_an_assignment_is_refused_only_well_below_its_peak(monkeypatch, source, peak):
+    # The peaks are in MiB, and were measured with benchmarks.memory.measure_here.
+    loaded, execution = from_python.scenario_from_arguments(source), _limits.ExecutionMode("lockstep")
+    monkeypatch.setenv("VICINAL_MEMORY", f"{0.75 * peak}M")
+    _limits.require_within_limits(loaded, execution)
+    monkeypatch.setenv("VICINAL_MEMORY", f"{0.2 * peak}M")
+    with pytest.raises(UserError, match="agents needs about"):
+        _limits.require_within_limits(loaded, execution)
+
+
 def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
     loaded = load_scenario("binary-tree-31", ["topology.agents=1000", "record.every=0"])
     execution, warnings = _limits.ExecutionMode("lockstep"), []

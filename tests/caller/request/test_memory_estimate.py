@@ -65,6 +65,14 @@ def test_a_larger_problem_needs_more_and_a_network_more_still(dimension):
     assert 0 < growth[0] < growth[1]
 
 
+def test_a_shared_table_counts_for_each_agent_only_if_processes_get_copies():
+    loaded, table = load_scenario("star-9"), {"a": [1, 2, 3], "b": [4, 5]}
+    shared = sizes.measure_size(loaded.graph, {i: {"own": 0.5, "table": table} for i in loaded.graph})
+    once, copied = (replace(shared, numbers=count, repeated_numbers=0) for count in (9 + 5, 9 + 9 * 5))
+    for execution, held in ((LOCKSTEP, once), (VIRTUAL, once), (PROCESSES, copied)):
+        assert estimate(execution, size=shared) == estimate(execution, size=held)
+
+
 def test_a_network_keeps_a_message_for_each_edge_unless_agents_share_a_connection():
     def count_copies(execution, connections):
         return estimate(execution, f"broker.connections={connections}", first_message=GIB).expected // GIB

@@ -6,7 +6,7 @@ The constants are fitted to the measurements of benchmarks/memory.py; see docs/r
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -160,11 +160,19 @@ def _advise_fewer_processes(scenario: Scenario, hosts: int) -> str:
     return f"share processes with {advise_sharing(hosts)}, or use {spell_option(alone, True)}"
 
 
+def _count_shared_tables_once(size: ProblemSize, mode: str) -> ProblemSize:
+    """Return the size that a run holds in memory. Only agents in other processes get copies of a table."""
+    if mode in ("processes", "workers"):
+        return size
+    return replace(size, numbers=size.numbers - size.repeated_numbers, repeated_numbers=0)
+
+
 def estimate_run_memory(
     scenario: Scenario, size: ProblemSize, execution: ExecutionMode, mechanism: Mechanism | None = None
 ) -> MemoryEstimate:
     """Estimate the memory and the largest message of a run."""
     footprint, mode = estimate_footprint(scenario, size, mechanism), execution.mode
+    size = _count_shared_tables_once(size, mode)
     total = largest = estimate_runner_memory(size, footprint)
     message, advice = max(footprint.message, footprint.first_message), footprint.advice
     recorded = execution.recorded and scenario.record.every > 0 and mode != "check"
@@ -244,7 +252,7 @@ def check_size_limits(
         # measurements, so the run can continue.
         if warn is not None:
             warn(Notice("doubtful-record", f"the record will be incomplete: {text}"))
-    warning, loading = None, _sizes.estimate_loaded_memory(size)
+    warning, loading = None, _sizes.estimate_loaded_memory(_count_shared_tables_once(size, requested.mode))
     for limit in _sizes.read_memory_limits(estimate.expected):
         least = estimate.least_per_process if limit.per_process else estimate.least
         running = (estimate.expected - loading) * least // max(1, estimate.least)
