@@ -49,7 +49,7 @@ def test_edited_data_resumes_no_old_row(from_files, tmp_path):
         return sweep(PAIR, **problem, **options)
 
     assert repeat() == repeat() == [mean_of(problem)]
-    (first,) = tmp_path.glob("runs/*")
+    first = min(tmp_path.glob("runs/*"))
     problem["private"]["b"]["rows"][3] += 1
     assert repeat() == [mean_of(problem)]
     with pytest.raises(UserError):

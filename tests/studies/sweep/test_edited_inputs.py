@@ -150,8 +150,8 @@ def test_an_import_and_an_expected_answer_may_write_and_load_their_own_scenarios
 def test_each_version_of_the_data_resumes_in_its_own_default_folder():
     for version in (0, 1, 0, 1):
         write("second.csv", version)
-        sweep(seeds=1)
-    assert [log.read_text().count("\n") for log in Path("runs").glob("*/cells.jsonl")] == [2, 2]
+        vicinal.sweep("second.csv", "consensus", private="values.csv", library="pyarrow")
+    assert [log.read_text().count("\n") for log in Path("runs").glob("*/cells.jsonl")] == [1, 1]
 
 
 def test_the_digest_of_a_file_outlasts_a_grid_without_it():
@@ -172,14 +172,14 @@ def test_a_grid_of_functions_does_not_resume_with_another_included_file():
 
 @pytest.mark.extended(only=["gain.txt"])
 @pytest.mark.parametrize("name", ["gain.txt", "named.dat"])
-def test_an_edited_file_outside_include_starts_a_new_sweep(name, caplog):
+def test_an_edited_file_outside_include_refuses_the_folder(name, caplog):
     overrides = {"include": ["extras"], "mechanism.rules.source": "named.dat"}
     Path("named.dat").touch()
-    sweep(seeds=1, overrides=overrides)
+    sweep(seeds=1, overrides=overrides, out="out")
     assert "changed after" not in caplog.text
     append(name, "1")
-    sweep(seeds=1, overrides=overrides)
-    assert f"differs in its data ({name}); a new sweep starts" in caplog.text
+    with pytest.raises(UserError, match=rf"differs in its data \({name}\)"):
+        sweep(seeds=1, overrides=overrides, out="out")
 
 
 def test_a_run_notes_the_digests_of_its_data():

@@ -27,7 +27,7 @@ def sweep(weight, *, in_file, reads=True, **options):
 def test_other_weights_get_a_directory_of_their_own(in_file, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert [sweep(weight, in_file=in_file) for weight in (1, 2, 1, 2)] == [True, False, True, False]
-    assert [len(path.read_text().splitlines()) for path in tmp_path.rglob("cells.jsonl")] == [1, 1]
+    assert [len(path.read_text().splitlines()) for path in tmp_path.rglob("cells.jsonl")] == [1] * 4
 
 
 @pytest.mark.parametrize("in_file", [False, True])

@@ -23,56 +23,62 @@ def test_reused_rows_are_counted_in_one_line(capsys):
 
 
 def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
-    sweep({}, seeds=1)
-    sweep({}, seeds=1, progress=False)
+    sweep({}, seeds=1, out="out")
+    sweep({}, seeds=1, out="out", progress=False)
     with caplog.at_level(logging.ERROR, "vicinal"):
-        sweep({}, seeds=1)
+        sweep({}, seeds=1, out="out")
     assert capsys.readouterr().err == ""
 
 
-def test_each_value_of_a_module_variable_has_its_own_sweep(caplog):
+def test_each_value_of_a_module_variable_has_its_own_sweep():
     module = Path("edited_mean.py")
     module.write_text(module.read_text().replace("1.00 *", "STEP *") + "STEP = 1")
-    rows = sweep({}, seeds=1)
-    for step in (1, 2, 2, 1):
+    rows = sweep({}, seeds=1, out="out")
+    for step in (1, 2):
         sys.modules["edited_mean"].STEP = step
         assert (sweep({}, seeds=1) == rows) == (step == 1)
-    assert len(list(Path("runs").iterdir())) == 2
-    assert caplog.text.count("differs in its variables (edited_mean.STEP); a new sweep starts") == 1
+    with pytest.raises(vicinal.UserError, match=r"differs in its variables \(edited_mean.STEP\)"):
+        sweep({}, seeds=1, out="out")
 
 
 @pytest.mark.extended(but=["./load.txt"])
 @pytest.mark.parametrize("path", ["./load.txt", "../{name}/load.txt", "{folder}/load.txt", "~/load.txt"])
-def test_an_edited_file_is_named_once_however_the_code_spells_its_path(path, tmp_path, caplog, monkeypatch):
+def test_an_edited_file_is_named_once_however_the_code_spells_its_path(path, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     Path("edited_helper.py").write_text(
         f"GAIN = 1\nFILE = {path.format(name=tmp_path.name, folder=tmp_path)!r}"
     )
-    for content, notices in (("1", 0), ("1", 0), ("2", 1)):
-        Path("load.txt").write_text(content)
-        sweep({}, seeds=1)
-        assert caplog.text.count("load.txt") == caplog.text.count("differs in its data") == notices
+    for _ in range(2):
+        Path("load.txt").write_text("1")
+        sweep({}, seeds=1, out="out")
+    Path("load.txt").write_text("2")
+    with pytest.raises(vicinal.UserError, match="differs in its data") as refusal:
+        sweep({}, seeds=1, out="out")
+    assert str(refusal.value).count("load.txt") == 1
 
 
-def test_an_edited_file_in_the_working_folder_is_named(tmp_path, caplog, monkeypatch):
+def test_an_edited_file_in_the_working_folder_is_named(tmp_path, monkeypatch):
     Path("edited_helper.py").write_text("GAIN = 1\nFILE = 'load.txt'")
     Path("work").mkdir()
     monkeypatch.chdir("work")
-    for content in "12":
-        Path("load.txt").write_text(content)
-        vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow")
-    assert "load.txt); a new sweep starts" in caplog.text
+    Path("load.txt").write_text("1")
+    vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow", out="out")
+    Path("load.txt").write_text("2")
+    with pytest.raises(vicinal.UserError, match=r"load.txt\); choose another"):
+        vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow", out="out")
 
 
 def test_a_skipped_link_is_named_with_advice_that_works(caplog):
     Path("elsewhere").mkdir()
     Path("extras/shared").symlink_to("../elsewhere")
     sweep({}, seeds=1, out="out")
-    for content in "12":
-        Path("elsewhere/demand").write_text(content)
-        sweep({}, seeds=1, overrides={"include": ["gain.txt", "extras", "extras/shared"]})
+    overrides = {"include": ["gain.txt", "extras", "extras/shared"]}
+    Path("elsewhere/demand").write_text("1")
+    sweep({}, seeds=1, overrides=overrides, out="linked")
+    Path("elsewhere/demand").write_text("2")
+    with pytest.raises(vicinal.UserError, match="differs in its modules"):
+        sweep({}, seeds=1, overrides=overrides, out="linked")
     assert caplog.text.count('add "extras/shared" to include') == 1
-    assert len(list(Path("runs").iterdir())) == 2
 
 
 def test_text_that_no_file_can_be_named_is_not_taken_for_a_path():

@@ -13,6 +13,7 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
+from tests.studies.sweep.edited_study import after_rows
 from vicinal._studies.sweep.storing import identity
 from vicinal._studies.sweep.storing.spot_check import SpotCheck
 
@@ -71,11 +72,36 @@ def test_a_change_refuses_the_given_folder_and_otherwise_starts_a_new_sweep(
     assert (read_folder("study"), read_folder(default)) == stored
 
 
-def test_the_new_sweep_is_the_one_that_goes_on(user_module, monkeypatch):
-    module = user_module(MODEL.format(value=SOURCES["environment"]))
-    first = sweep(module)
-    monkeypatch.setenv("LOAD", "2")
-    assert sweep(module) == sweep(module) != first  # equal times show reused rows
+def test_without_out_an_edit_shows_that_the_spot_check_would_miss(user_module):
+    value = "sum(range(500_000 * config.seed)) * 0 + int(pathlib.Path(f'load{config.seed}').read_text())"
+    module = user_module(MODEL.format(value=value))
+    Path("load0").write_text("1")
+    for load in (1, 7):
+        Path("load1").write_text(str(load))
+        assert [row["mean"] for row in sweep(module, seeds=2)] == [1, load]
+
+
+def test_a_new_sweep_says_how_to_continue_an_unfinished_one(user_module, capsys):
+    module = user_module(MODEL.format(value=1))
+    with after_rows(1, mock.Mock(side_effect=KeyboardInterrupt)), pytest.raises(KeyboardInterrupt):
+        sweep(module, seeds=2)
+    (folder,) = Path("runs").iterdir()
+    for advice in (f"which has 1 of 2 runs, pass out={str(folder)!r}\n", ""):  # not for a finished one
+        sweep(module, seeds=2)
+        assert capsys.readouterr().err.partition("the earlier one, ")[2] == advice
+    sweep(module, seeds=2, out=folder)
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
+def test_of_bundled_code_the_new_sweep_is_the_one_that_goes_on(caplog):
+    def sweep_bundled():
+        return vicinal.sweep("star-9", lockstep=True, library="pyarrow").to_pylist()
+
+    first = sweep_bundled()
+    (log,) = Path("runs").glob("*/cells.jsonl")
+    log.write_text(log.read_text().replace('"rounds": ', '"rounds": 1'))
+    assert sweep_bundled() == sweep_bundled() != first  # equal times show reused rows
+    assert caplog.text.count("now differs in rounds") == caplog.text.count("a new sweep starts") == 1
 
 
 def test_rows_of_other_seeds_are_checked_before_new_ones_join_them(user_module, monkeypatch):
@@ -89,9 +115,9 @@ def test_rows_of_other_seeds_are_checked_before_new_ones_join_them(user_module, 
 def test_the_spot_check_repeats_only_the_quickest_run_that_did_not_raise(user_module, capsys):
     module = user_module(MODEL.format(value="print('seed', config.seed) or sum(range(WORK[config.seed]))"))
     module.WORK = [5_000_000, None, 1]
-    assert [row["kept"] for row in sweep(module, seeds=3)] == [True, False, True]
+    assert [row["kept"] for row in sweep(module, out="study", seeds=3)] == [True, False, True]
     capsys.readouterr()
-    sweep(module, seeds=3)
+    sweep(module, out="study", seeds=3)
     assert capsys.readouterr().out == "seed 2\n" * 2  # once for each agent
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal._base.notice import Notice, reword
-from vicinal._base.spelling import choose_spelling, format_count
+from vicinal._base.spelling import choose_spelling, format_count, spell_option
 from vicinal._caller.request.notices import describe_fault, is_ignored, name_notices, skip_ignored
 from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
 from vicinal._caller.user_code.torch_settings import warn_of_default_type
@@ -24,6 +24,7 @@ from vicinal._results.record.run_files.directory import keep_path_valid
 from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal._results.record.run_files.stored_notices import read_stored_notice
 from vicinal._studies.sweep.options import (
+    CELLS_FILE,
     CURVE_ERROR,
     DIFFERENCES_KEY,
     INPUTS_KEY,
@@ -60,6 +61,7 @@ from vicinal._studies.sweep.storing.other_values import list_changed_judging_var
 from vicinal._studies.sweep.storing.read_attributes import require_same_attributes
 from vicinal._studies.sweep.storing.row_notices import (
     announce_reused_rows,
+    announce_unfinished_sweep,
     fail_rows_with_notices,
     repeat_run_notices,
     warn_of_doubtful_curves,
@@ -94,8 +96,8 @@ class PreparedSweep:
     The attribute ``variants`` holds the scenarios of valid combinations of parameters, in which every value
     of the grid occurs. ``alike`` is true if nothing is known to depend on the seed. ``digests`` is None
     if ``sweep.json`` covers all inputs. ``began`` is a time of ``time.monotonic``. A folder that
-    ``is_temporary`` is not advised for resuming. Unless ``is_out_given``, a stale sweep in ``out`` gives way
-    to a new one, whose folder has a number after that name.
+    ``is_temporary`` is not advised for resuming. Unless ``is_out_given``, a sweep in ``out`` that is stale or
+    has the user's code gives way to a new one, whose folder has a number after that name.
     """
 
     plan: SweepPlan
@@ -169,7 +171,7 @@ class PreparedSweep:
         code = self._collect_code(jobs, workers, warn)
         with self._open_runner(code, jobs, workers, warn, may_skip_workers) as (run_cells, spot_check):
             check = partial(self._require_fresh_rows, spot_check, runs_here=workers is None and jobs == 1)
-            with self._open_folder(identity, check, warn) as finished:
+            with self._open_folder(identity, check, warn, progress=progress) as finished:
                 sweep = replace(self, out=finished.directory)
                 return sweep._finish(finished, run_cells, code, warn, again=again, progress=progress)
 
@@ -179,12 +181,21 @@ class PreparedSweep:
         identity: SweepIdentity,
         check: Callable[[Path, Mapping[grids.SweepCell, MetricsRow]], None],
         warn: Callable[[str], None],
+        *,
+        progress: bool | None,
     ) -> Iterator[FinishedCells]:
-        """Lock the first folder that is new, or whose sweep this call may continue."""
-        stale = None
+        """Lock the first folder that is new, or whose sweep this call may continue.
+
+        No check finds every input of the user's code, so its runs are reused only if the user asks for that.
+        """
+        may_reuse = self.is_out_given or all(variant._has_only_bundled_code for variant in self.variants)
+        stale = earlier = None
         with ExitStack() as stack:
             for number in itertools.count(1):
                 out = self.out if number == 1 else self.out.with_name(f"{self.out.name}-{number}")
+                if not may_reuse and (out / CELLS_FILE).exists():
+                    earlier = out
+                    continue
                 try:
                     require_own_version(out)
                     equivalent = list_equivalent_data(out, self.plan, self.variants, identity["data"])
@@ -196,6 +207,8 @@ class PreparedSweep:
                     if self.is_out_given:
                         raise
                     stale = error
+            if earlier is not None:
+                announce_unfinished_sweep(earlier, len(self.cells), progress=progress)
             if stale is not None and not finished.done:
                 warn(Notice("stored-runs", f"{stale.finding}; a new sweep starts in {out}"))
             warn_of_equivalent_data(equivalent, name_notices("stored-runs", warn))
@@ -387,8 +400,8 @@ class PreparedSweep:
                 self._write_table(finished)
             raise UserError(
                 f"{error.path} changed during the sweep, so it stopped. {self.out} keeps the {saved} of "
-                f"{len(self.cells)} runs from before; restore the file to resume, or start a new sweep. "
-                "If your code writes the file, keep it out of include"
+                f"{len(self.cells)} runs from before; to resume, restore the file and pass "
+                f"{spell_option('out', str(self.out))}. If your code writes the file, keep it out of include"
             ) from None
 
     def _collect_code(self, jobs: int, workers: str | None, warn: Callable[[str], None]) -> WorkerCode:

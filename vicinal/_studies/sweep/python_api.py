@@ -163,8 +163,8 @@ def sweep(
     A function of an amount or of the agents' inputs gets the seed only if its parameter ``seed`` has no
     default. So ``lambda x, seed: ...`` gets it, and ``lambda x, seed=0: ...`` does not.
 
-    A sweep is stored, also at Ctrl-C, and resumes when it is repeated. It resumes only with ``out`` if it has
-    named graphs, functions that draw its graphs or inputs, ``metrics``, or code from a script or notebook.
+    A sweep is stored, also at Ctrl-C, and resumes when it is repeated with its folder as ``out``. Without
+    ``out``, it resumes only if it has no named graphs and none of your code.
     Only the version of vicinal that began it continues it, and only if nothing is known to have changed. To
     check that, it also repeats its quickest run. After a change, ``out`` is refused, and without ``out`` a
     new sweep starts.

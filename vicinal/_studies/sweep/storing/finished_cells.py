@@ -104,7 +104,8 @@ def report_write_errors(directory: Path) -> Iterator[None]:
     except OSError as error:
         reason = os.strerror(error.errno) if error.errno else error
         raise UserError(
-            f"{directory}: cannot be written ({reason}); once it can, repeat the sweep to resume it"
+            f"{directory}: cannot be written ({reason}); once it can, repeat the sweep with its folder as "
+            f"{spell_option('out')}"
         ) from None
 
 

@@ -24,6 +24,7 @@ from vicinal._studies.sweep.running.cell import (
     list_input_notices,
     list_labelled_notices,
 )
+from vicinal._studies.sweep.storing.finished_cells import count_finished_lines
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -84,13 +85,28 @@ def announce_reused_rows(out: Path, reused: int, total: int, *, progress: bool |
 
     No check finds every input of the user's code, so any reused row may be stale.
     """
+    _announce(
+        f"{out}: {reused} of {total} runs are already done and are reused; "
+        f"to compute them again, delete this folder or choose another {spell_option('out')}",
+        progress=progress,
+    )
+
+
+def announce_unfinished_sweep(earlier: Path, total: int, *, progress: bool | None) -> None:
+    """Say likewise how to continue an earlier sweep of the same call, if it has only some of its runs."""
+    if 0 < (done := count_finished_lines(earlier)) < total:
+        _announce(
+            f"a new sweep starts; to continue the earlier one, which has {done} of {total} runs, "
+            f"pass {spell_option('out', str(earlier))}",
+            progress=progress,
+        )
+
+
+def _announce(line: str, *, progress: bool | None) -> None:
     if progress is None:
         progress = logging.getLogger("vicinal").isEnabledFor(logging.WARNING)
     if progress and sys.stderr is not None:  # pythonw has no console
-        sys.stderr.write(
-            f"{out}: {reused} of {total} runs are already done and are reused; "
-            f"to compute them again, delete this folder or choose another {spell_option('out')}\n"
-        )
+        sys.stderr.write(f"{line}\n")
 
 
 def warn_of_doubtful_curves(

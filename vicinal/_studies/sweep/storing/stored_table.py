@@ -30,7 +30,10 @@ def read_stored_table(directory: Path) -> pa.Table:
     Raises:
         UserError: if there is no finished run.
     """
-    problem = f"{directory}: no readable {RESULT_FILE}; repeat the sweep to finish or rewrite it"
+    problem = (
+        f"{directory}: no readable {RESULT_FILE}; repeat the sweep with this folder as `out` to finish or "
+        "rewrite it"
+    )
     table = None
     if (directory / RESULT_FILE).exists():
         try:
