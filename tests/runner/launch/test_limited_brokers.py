@@ -5,6 +5,7 @@ broker that meets only the minimum requirements.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import re
 from functools import partial
 
@@ -34,8 +35,6 @@ record = { every = 0 }
         "limits0-allow retained messages-aiomqtt",
         "limits1-allow last wills-aiomqtt",
         "limits2-only 19 connections, and the run needs 20-aiomqtt",
-        "limits4-3,000 bytes, only up to 2,999-aiomqtt",
-        "limits5-3,000 bytes, only up to 1,234-aiomqtt",
     ]
 )
 @both_clients
@@ -46,39 +45,25 @@ record = { every = 0 }
         ({"wills": "close"}, "allow last wills"),
         ({"connections": 19}, "only 19 connections, and the run needs 20"),
         ({"keepalive": 29}, r"a keep-alive of 30 s \(Mosquitto: max_keepalive\)$"),
-        ({"payload": 2999}, "3,000 bytes, only up to 2,999"),
-        ({"payload": 1234, "oversized": "ignore"}, "3,000 bytes, only up to 1,234"),
     ],
 )
 async def test_the_probe_names_what_is_missing(client, limits, message):
     async with LimitedBroker(**limits) as broker:
         with pytest.raises(BrokerError, match=message):
-            await external_broker.check_broker_features(
-                broker.address, client, "r", connections=20, message_bytes=3000
-            )
+            await external_broker.check_broker_features(broker.address, client, "r", connections=20)
 
 
 @both_clients
 async def test_the_probe_accepts_exact_limits_and_leaves_no_retained_message(client):
-    async with LimitedBroker(connections=20, payload=3000, keepalive=30) as broker:
+    async with LimitedBroker(connections=20, keepalive=30) as broker:
         await external_broker.check_broker_features(
-            broker.address, client, "r", connections=20, message_bytes=3000, warn=pytest.fail
+            broker.address, client, "r", connections=20, warn=pytest.fail
         )
         assert broker.retained == {}
 
 
-@pytest.mark.extended(but=["max_connections 5-only 5 connections"])
-@pytest.mark.mosquitto
-@pytest.mark.parametrize(
-    ("setting", "message"),
-    [
-        ("max_connections 5", "only 5 connections"),
-        ("retain_available false", "allow retained messages"),
-        ("max_packet_size 2000", r"only up to 1,9\d\d"),
-        ("message_size_limit 2000", "only up to 2,000"),
-    ],
-)
-async def test_the_probe_names_a_setting_of_mosquitto(setting, message, tmp_path):
+@contextlib.asynccontextmanager
+async def mosquitto_with(setting, tmp_path):
     try:
         program = find_server("mosquitto")
     except BrokerError as error:
@@ -92,13 +77,48 @@ async def test_the_probe_names_a_setting_of_mosquitto(setting, message, tmp_path
     )
     try:
         await server.stderr.readuntil(b" running\n")
-        with pytest.raises(BrokerError, match=message):
-            await external_broker.check_broker_features(
-                address, "gmqtt", "r", connections=10, message_bytes=3000
-            )
+        yield address
     finally:
         server.kill()
         await server.communicate()
+
+
+@pytest.mark.extended(but=["max_connections 5-only 5 connections"])
+@pytest.mark.mosquitto
+@pytest.mark.parametrize(
+    ("setting", "message"),
+    [
+        ("max_connections 5", "only 5 connections"),
+        ("retain_available false", "allow retained messages"),
+    ],
+)
+async def test_the_probe_names_a_setting_of_mosquitto(setting, message, tmp_path):
+    async with mosquitto_with(setting, tmp_path) as address:
+        with pytest.raises(BrokerError, match=message):
+            await external_broker.check_broker_features(address, "gmqtt", "r", connections=10)
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.mosquitto
+@pytest.mark.parametrize(
+    ("setting", "sizes"), [("max_packet_size 2000", range(1900, 2000)), ("message_size_limit 2000", [2000])]
+)
+async def test_the_probe_finds_the_size_limit_of_mosquitto(setting, sizes, tmp_path):
+    async with mosquitto_with(setting, tmp_path) as address:
+        assert await find_size_limit(address) in sizes
+
+
+@pytest.mark.parametrize(
+    ("limits", "found"),
+    [({"payload": 3000}, None), ({"payload": 2999}, 2999), ({"payload": 1234, "oversized": "ignore"}, 1234)],
+)
+async def test_the_probe_finds_a_size_limit(limits, found):
+    async with LimitedBroker(**limits) as broker:
+        assert await find_size_limit(broker.address) == found
+
+
+def find_size_limit(address):
+    return BrokerProbe(address, "gmqtt", "r/t", external_broker.PROBE_TIMEOUT).find_size_limit(3000)
 
 
 @both_clients

@@ -228,7 +228,7 @@ def _create_grants(run: str, layout: HostLayout) -> dict[str, access.Grant]:
     Unlike in a local run, the agents send their final reports through the broker. They may therefore publish
     those reports, and an additional user ("judge") may read them.
     """
-    grants = create_broker_grants(run, layout.configs, layout.shares, layout.shared, layout.groups)
+    grants = create_broker_grants(run, layout)
     reports = (
         {f"host-{host}": share for host, share in enumerate(layout.shares)}
         if layout.shared

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.broker import access
@@ -12,7 +12,7 @@ from vicinal.node.protocol._rules.async_rules import has_async_agents
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.node.protocol.agent_config import AgentConfig
-    from vicinal.runner._launch.hosts.host_groups import HostGroupPlan
+    from vicinal.runner._launch.hosts.host_layout import HostLayout
 
 
 def create_agent_grant(run: str, config: AgentConfig) -> access.Grant:
@@ -28,25 +28,19 @@ def create_host_grant(run: str, name: str, configs: Sequence[AgentConfig]) -> ac
     )
 
 
-def create_broker_grants(
-    run: str,
-    parts: Mapping[str, AgentConfig],
-    shares: Sequence[Sequence[str]],
-    shared: bool,
-    parties: Sequence[HostGroupPlan] | None = None,
-) -> dict[str, access.Grant]:
+def create_broker_grants(run: str, layout: HostLayout) -> dict[str, access.Grant]:
     """Return the password and topic permissions of each broker user of a run. The keys are user names and not
     agent ids, because an agent could be called "recorder" or "host-0".
     """
     grants = [access.recorder_grant(run), access.observer_grant(run)]
-    if parties is not None:
-        for host, (share, group) in enumerate(zip(shares, parties, strict=True)):
+    if layout.groups is not None:
+        for host, (share, group) in enumerate(zip(layout.shares, layout.groups, strict=True)):
             grants.append(access.party_grant(run, str(host), group.seat, share))
-    elif shared:
-        for host, share in enumerate(shares):
-            grants.append(create_host_grant(run, str(host), [parts[agent] for agent in share]))
+    elif layout.shared:
+        for host, share in enumerate(layout.shares):
+            grants.append(create_host_grant(run, str(host), [layout.configs[agent] for agent in share]))
     else:
-        grants += [create_agent_grant(run, config) for config in parts.values()]
+        grants += [create_agent_grant(run, config) for config in layout.configs.values()]
     return {grant.user: grant for grant in grants}
 
 

@@ -108,10 +108,6 @@ class ForkServer:
         for host in list(self._in_flight):
             self.release_socket(host)
 
-    async def wait(self) -> int:
-        """Wait for the server to exit and return its exit code."""
-        return await launcher.wait_for_exit(self.process)
-
     def stop_unused(self) -> None:
         """Stop a fork server that no run has used, and any host processes that it has already forked."""
         for control in (*self._host_controls, self.control):
