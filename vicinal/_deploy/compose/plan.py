@@ -129,7 +129,6 @@ class DeploymentPlan:
         name: the project name.
         seats: the processes that run the agents.
         restart: whether killed processes are restarted.
-        durable: whether agents keep their state across a restart.
         modules: the user's modules in the scenario's directory, which agents and the recorder import.
         guest: how external clients authenticate with the broker, or None to admit none.
         page: whether to serve a web page that shows the run.
@@ -146,7 +145,6 @@ class DeploymentPlan:
     name: str
     seats: tuple[HostPlan, ...]
     restart: bool
-    durable: bool
     modules: tuple[str, ...]
     guest: GuestAuthentication | None
     _limits: MemoryLimits
@@ -204,7 +202,6 @@ def plan_deployment(
             replace(host, arrays=tuple(list_agents_arrays(loaded, host.agents))) for host in host_plans
         ),
         restart=recovery.restart,
-        durable=recovery.durable != "none",
         modules=tuple(loaded._bundle.copied_files),
         guest=guest,
         page=page,
@@ -229,25 +226,19 @@ def secret_name_for_file(file: str) -> str:
 
 def generate_secret_files(
     loaded: LoadedScenario, plan: DeploymentPlan, run: str, site: Site = CONTAINERS
-) -> dict[str, str]:
-    """Return the contents of the deployment's secret files by file name, except the TLS certificates and
-    keys. Each call generates new passwords.
+) -> dict[str, bytes]:
+    """Return the contents of the deployment's secret files by file name, with the user's files and arrays,
+    but without the TLS certificates and keys. Each call generates new passwords.
 
     ``<service>.json`` is the complete configuration of an agent process. The recorder reads ``recorder.json``
     and ``scenario.json``. The broker reads ``broker-acl`` (permissions from the graph) and
     ``broker-passwords`` (password hashes).
     """
     secrets = _SecretFiles(loaded, plan, run, site)
-    # The user's data files may be binary. Decode them with surrogateescape, so that encoding with the same
-    # error handler restores their bytes.
-    files = {
-        name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.copied_files.items()
-    }
-    files |= secrets.build_host_files()
-    files |= secrets.build_recorder_files()
-    files |= secrets.build_broker_files()
-    files |= secrets.build_guest_files()
-    return files
+    texts = secrets.build_host_files() | secrets.build_recorder_files()
+    texts |= secrets.build_broker_files() | secrets.build_guest_files()
+    files = loaded._bundle.copied_files | {name: text.encode() for name, text in texts.items()}
+    return files | {name: file.read_bytes() for name, file in loaded.array_files.items()}
 
 
 class _SecretFiles:
@@ -373,15 +364,6 @@ class _SecretFiles:
             files["guest-passwords"] = access.mosquitto_passwords([guest])
             files["guest-password"] = guest.password
         return files
-
-
-def encode_secret_files(
-    loaded: LoadedScenario, plan: DeploymentPlan, run: str, site: Site = CONTAINERS
-) -> dict[str, bytes]:
-    """Return the files of ``generate_secret_files`` as bytes, together with the scenario's arrays."""
-    texts = generate_secret_files(loaded, plan, run, site)
-    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
-    return files | {name: file.read_bytes() for name, file in loaded.array_files.items()}
 
 
 def mosquitto_conf(plan: DeploymentPlan) -> str:

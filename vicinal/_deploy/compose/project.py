@@ -25,7 +25,7 @@ from vicinal._deploy.compose.plan import (
     RECORDER,
     DeploymentPlan,
     GuestAuthentication,
-    encode_secret_files,
+    generate_secret_files,
     mosquitto_conf,
     plan_deployment,
 )
@@ -357,7 +357,7 @@ def generate_all_secrets(
     loaded: LoadedScenario, plan: DeploymentPlan, run: str, days: int
 ) -> dict[str, bytes]:
     """Generate all configurations, passwords, certificates and keys of a run, by file name."""
-    return encode_secret_files(loaded, plan, run) | generate_certificates(plan, run, days)
+    return generate_secret_files(loaded, plan, run) | generate_certificates(plan, run, days)
 
 
 def _collect_public_files(

@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal._deploy.compose.certificates import CertificateAuthority
 from vicinal._deploy.dask import worker_tasks
@@ -46,7 +46,6 @@ class BrokerEndpoints:
         own: whether vicinal started the broker with this run's users.
         files: the certificates that agents need, under the file names that ``connection_settings`` uses.
         servers: the host and port of each machine's server; empty unless the broker is a cluster.
-        errands: the futures of the worker tasks that run the servers.
         embedded: the embedded broker on this machine, if any.
     """
 
@@ -54,7 +53,6 @@ class BrokerEndpoints:
     own: bool = True
     files: Mapping[str, bytes] = field(default_factory=dict)
     servers: Mapping[str, tuple[str, int]] = field(default_factory=dict)
-    errands: Sequence[Any] = ()
     embedded: EmbeddedBroker | None = None
 
     def connection_settings(self, machine: str) -> dict[str, object]:
@@ -178,7 +176,7 @@ async def start_broker_cluster(
         )
     )
     files = {CA_FILE: authority.certificate} if authority is not None else {}
-    return BrokerEndpoints(address, files=files, servers=servers, errands=tuple(server_tasks.values()))
+    return BrokerEndpoints(address, files=files, servers=servers)
 
 
 async def _wait_until_accepting(address: Address, serving: Future[object]) -> None:

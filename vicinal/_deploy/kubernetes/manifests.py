@@ -109,7 +109,7 @@ def build_kustomization(
     namespace: str,
     resources: Sequence[str],
     secrets: Mapping[str, Mapping[str, str]],
-    run: str | None,
+    run: str,
 ) -> KubernetesObject:
     """Return the contents of kustomization.yaml, the entry point for ``kubectl apply -k``.
 
@@ -126,7 +126,7 @@ def build_kustomization(
         "namespace": namespace,
         "resources": list(resources),
         "labels": [{"pairs": {**APP_LABELS, "app.kubernetes.io/instance": plan.name}}],
-        **({} if run is None else {"commonAnnotations": {RUN_ANNOTATION: run}}),
+        "commonAnnotations": {RUN_ANNOTATION: run},
         "configMapGenerator": [] if plan.nats else [{"name": BROKER, "files": ["mosquitto.conf"]}],
         # With NATS, disable kustomize's hash suffix, because the Helm chart refers to Secrets by plain name.
         "generatorOptions": {"disableNameSuffixHash": plan.nats},

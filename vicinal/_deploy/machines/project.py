@@ -18,7 +18,7 @@ from vicinal._deploy.compose.plan import (
     RECORDER,
     DeploymentPlan,
     Site,
-    encode_secret_files,
+    generate_secret_files,
     plan_deployment,
 )
 from vicinal._deploy.compose.project import DEFAULT_IMAGE_PREFIX, validate_for_containers
@@ -134,18 +134,18 @@ def write_folders(
         "seeds": [run.spec.seed for run in series],
     }
     if kept is not None:
-        kept_files = encode_secret_files(loaded, plan, deployment_id, site)
+        kept_files = generate_secret_files(loaded, plan, deployment_id, site)
         kept.require_same_broker(kept_files["broker-acl"], _mosquitto_conf(address, plan))
         site = replace(site, passwords=kept.passwords)
         lab |= {"id": kept.lab, "generation": kept.generation + 1}
-    files = encode_secret_files(loaded, plan, deployment_id, site)
+    files = generate_secret_files(loaded, plan, deployment_id, site)
     secrets = {name: own | certificates for name, own in _share_out_files(loaded, plan, files, lab).items()}
 
     settings = ["recorder.json", *(f"{host.service}.json" for host in plan.seats)]
     site = replace(site, passwords=list_passwords(json.loads(files[name]) for name in settings))
     for run in series:
         run_plan = _plan(run, options)  # the agents' arrays may depend on the seed
-        run_files = encode_secret_files(run, run_plan, deployment_id, site)
+        run_files = generate_secret_files(run, run_plan, deployment_id, site)
         for name, own in _share_out_files(run, run_plan, run_files, lab, run.spec.seed).items():
             secrets[name] = own | secrets[name]
 

@@ -93,25 +93,23 @@ class MachinesRecorder:
     """A recorder that tells its user when to start the agents, and which ones are missing.
 
     Args:
-        name: the run's name.
+        turn: the run, and its place in its series.
         progress: the display of the agents' progress.
         announce: prints a line about the recorder's state.
         warn: prints a warning.
-        turn: the run's place in its series, if it has one.
     """
 
     def __init__(
         self,
         loaded: LoadedScenario,
-        name: str,
+        turn: folders.Turn,
         progress: RunProgressDisplay,
         announce: Callable[[str], None],
         warn: Callable[[str], None],
-        turn: folders.Turn | None = None,
     ) -> None:
         self._turn = turn
+        self._name = turn.name
         self._loaded = loaded
-        self._name = name
         self._progress = progress
         self._announce = announce
         self._warn = warn
@@ -122,8 +120,8 @@ class MachinesRecorder:
     async def record(self, access: RecorderAccess, runs: Path, patience: float) -> Result:
         """Record and evaluate the run, or continue to. It raises like ``record_external_run``."""
         folder = runs.parent
-        turn = self._turn or folders.list_turns(folder, folders.RECORDER_FILE, self._name)[0]
-        listeners = folders.read_settings(folder, folders.RECORDER_FILE, self._name)["lab"]["listeners"]
+        turn = self._turn
+        listeners = folders.read_settings(folder, folders.RECORDER_FILE, turn.name)["lab"]["listeners"]
         session = RecordingSession(turn, runs, listeners)
         try:
             try:
@@ -155,7 +153,7 @@ class MachinesRecorder:
                 self._announce(
                     f"continuing the run {self._name} in {run_dir}; start the agents now if they are down"
                 )
-            elif self._turn is not None and self._turn.position:
+            elif self._turn.position:
                 self._announce(f"recording the run {self._name} in {run_dir}")
             else:
                 self._announce(f"recording the run {self._name} in {run_dir}; start the agents now")

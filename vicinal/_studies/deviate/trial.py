@@ -8,7 +8,7 @@ import hashlib
 import math
 from collections import deque
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,11 +23,12 @@ from vicinal.node.protocol._exceptions.user_traceback import is_caused_by_diverg
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._modes.engines import RunObservers, run_in_this_process
-from vicinal.runner._modes.lockstep import run_protocol_in_lockstep
+from vicinal.runner._modes.lockstep import step_agents
 
 if TYPE_CHECKING:
     from vicinal.interface.deviations import DeviationModel
     from vicinal.node.protocol import AgentConfig, Protocol, Say
+    from vicinal.node.protocol.block import BlockMessages
     from vicinal.node.protocol.numbers import Vector
     from vicinal.topologies import LoadedScenario
 
@@ -68,10 +69,6 @@ class TrialResult:
     welfare: float | None
     tax_sum: float | None
     unit: str = "rounds"
-
-    def as_dict(self) -> dict[str, object]:
-        """Return the outcome as JSON data."""
-        return asdict(self)
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,10 +193,11 @@ def hash_sent_messages(
     """Run all agents in turn without a network, and return one hash of all messages that ``agents`` send."""
     digest = hashlib.sha256()
 
-    def observe(round_: int, says: Mapping[str, Say]) -> None:
+    def observe(round_: int, messages: BlockMessages) -> None:
+        says = messages.says
         digest.update(codec.pack([(says[i].body, sorted(says[i].to.items())) for i in agents]))
 
-    run_protocol_in_lockstep(configs, protocol, observe, Diverged)
+    step_agents(configs, protocol, observe, Diverged)
     return digest.digest()
 
 
