@@ -30,7 +30,6 @@ from vicinal.topologies._python_api.function_arguments import DRAWN_ARGUMENTS, i
 from vicinal.topologies._python_api.graph_file_overrides import (
     apply_table_overrides,
     is_file_key,
-    is_usable_as_saved,
 )
 from vicinal.topologies._python_api.sources import (
     has_sections,
@@ -399,8 +398,6 @@ def _inline_graph_file(
         if is_file_key(key) and isinstance(values, list) and values:
             # Listed edges can lose their direction later, but cannot gain one.
             examples[key] = any(values) if key == "topology.directed" else values[0]
-    if examples == {"topology.directed": False} and is_usable_as_saved(given.source):
-        examples = {}
     given, settings = _add_overrides(given, settings, examples)
     scenario = _make_picklable_source(given, settings, warn)
     assert isinstance(scenario, InlineScenario)
