@@ -80,28 +80,39 @@ def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
         for name in sorted(find_names_set_by_callers(module))
     ]
     for module, tree in trees.items():
-        seen, containers = _sightings[module].variables, _sightings[module].containers
         literals = {} if is_dynamic else _read_literals(tree)
-        variables = dict(vars(module))
-        if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
-            latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
-            variables = {
-                name: value
-                for name, value in variables.items()
-                if name in literals and name in latest and repr(value) != repr(latest[name])
-            }
-        for name, value in variables.items():
-            if name.startswith("__") or name in set_by_modules or isinstance(value, ModuleType):
-                continue
-            if name in containers and (is_dynamic or name in used_by_imports):  # imports may change it
-                is_assigned = repr(value) != containers[name]
-            elif name in literals:
-                is_assigned = repr(value) != repr(literals[name]) and not _is_equal_set(value, literals[name])
-            else:
-                is_assigned = value is not seen.get(name, _ABSENT)
-            if is_assigned:
-                assigned.append(f"{module.__name__}.{name}")
+        changeable = _sightings[module].containers if is_dynamic else used_by_imports
+        assigned += _find_changed_variables(module, literals, changeable, set_by_modules)
     return list(dict.fromkeys(assigned))
+
+
+def _find_changed_variables(
+    module: ModuleType, literals: dict[str, Any], changeable: Collection[str], excused: Collection[str]
+) -> Iterator[str]:
+    """Yield ``module.name`` for each variable that differs from its literal, or from its first sighting.
+
+    Imports may fill a container in ``changeable``, so its literal says nothing.
+    """
+    seen, containers = _sightings[module].variables, _sightings[module].containers
+    variables = dict(vars(module))
+    if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
+        latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
+        variables = {
+            name: value
+            for name, value in variables.items()
+            if name in literals and name in latest and repr(value) != repr(latest[name])
+        }
+    for name, value in variables.items():
+        if name.startswith("__") or name in excused or isinstance(value, ModuleType):
+            continue
+        if name in containers and name in changeable:
+            is_assigned = repr(value) != containers[name]
+        elif name in literals:
+            is_assigned = repr(value) != repr(literals[name]) and not _is_equal_set(value, literals[name])
+        else:
+            is_assigned = value is not seen.get(name, _ABSENT)
+        if is_assigned:
+            yield f"{module.__name__}.{name}"
 
 
 def _is_equal_set(value: object, literal: object) -> bool:
