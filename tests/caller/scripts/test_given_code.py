@@ -211,6 +211,21 @@ def test_libraries_can_encode_and_hash_a_result_that_keeps_its_mechanism(first):
     assert joblib.hash(result) != joblib.hash(dataclasses.replace(result, rounds=result.rounds + 1))
 
 
+@pytest.mark.parametrize(("expected", "passed"), [(1, True), (2, False)])
+def test_an_encoded_result_says_whether_the_run_passed(expected, passed):
+    """FastAPI encodes the fields of a dataclass, with ``asdict`` or with pydantic."""
+
+    def one(config):
+        yield vicinal.Say()
+        return 1
+
+    result = vicinal.run(PAIR, one, expected=expected, lockstep=True)
+    assert dataclasses.asdict(result)["passed"] is passed
+    assert json.loads(pydantic_core.to_json(result))["passed"] is passed
+    assert pickle.loads(pickle.dumps(result)).passed is passed
+    assert "passed" not in result.as_dict()  # result.json has it as kept_promise
+
+
 def test_a_result_that_is_read_after_its_class_was_defined_again_can_be_pickled(visit):
     main = visit(1)
     result = vicinal.run(PAIR, main.echo, lockstep=True)

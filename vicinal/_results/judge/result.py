@@ -141,6 +141,8 @@ class Result(RunStatistics):
     to see them explained. In a split network, ``shared_capacity`` describes the most overused resource.
 
     Attributes:
+        passed: whether every agent converged and has a result, and no check failed. A stored run keeps its
+            stored verdict. If today's checks would fail it, they are only ``shown``.
         values: what each agent of your function returned, or its value of consensus. The keys are the nodes
             in the graph's order, as in a mechanism's values of agents, such as ``allocation``. The files,
             ``numbers``, ``quantities`` and ``outcome_table`` have the agents' ids instead, which are text.
@@ -199,6 +201,9 @@ class Result(RunStatistics):
     _carrier: dict[str, Any] = field(default_factory=dict, compare=False)
     # What a stored run's file says. Today's checks do not change it.
     _stored_verdict: StoredVerdict | None = field(default=None, compare=False)
+    # A field, since encoders such as FastAPI's skip properties. ``__getattr__`` gives its value, because the
+    # evaluation still adds to ``numbers``.
+    passed: bool = field(init=False, compare=False)
 
     def __repr__(self) -> str:
         """Return a one-line summary that says whether the run passed its checks."""
@@ -317,7 +322,7 @@ class Result(RunStatistics):
         """Create a result from keyword arguments. Arguments that name no field of ``Result`` are stored in
         its ``numbers`` dict.
         """
-        names = {known.name for known in fields(cls)}
+        names = {known.name for known in fields(cls) if known.init}
         # The field "stalled" holds a text that explains a stall. A value of any other type is a mechanism's
         # own metric with the same name, such as a count, and belongs in `numbers`.
         if not isinstance(arguments.get("stalled"), str | None):
@@ -360,6 +365,8 @@ class Result(RunStatistics):
         )
 
     def __getattr__(self, name: str) -> Any:
+        if name == "passed":
+            return self._has_passed()
         if name != "numbers" and not name.startswith("__") and name in self.numbers:
             return _show_number(self, name)
         if isinstance(getattr(type(self), name, None), property):
@@ -460,12 +467,7 @@ class Result(RunStatistics):
         """The run's output quantities, such as allocations and prices, for display in tables and figures."""
         return list(map(get_units(self).label, self.family.quantities(self._by_id)))
 
-    @property
-    def passed(self) -> bool:
-        """Whether every agent converged and has a result, and no check failed.
-
-        A stored run keeps its stored verdict. If today's checks would fail it, they are only ``shown``.
-        """
+    def _has_passed(self) -> bool:
         if self._stored_verdict is not None:
             return self._stored_verdict.passed
         return not (self.stopped_unsatisfied or self.stalled or self.stranded or self._broken)
@@ -490,9 +492,7 @@ class Result(RunStatistics):
 
     @property
     def verdict(self) -> str:
-        """The string "kept" if the run passed, even if nothing was checked, and otherwise a description of
-        the failures.
-        """
+        """The string "kept" if ``passed`` is true, and otherwise a description of the failures."""
         if self._stored_verdict is not None:
             return self._stored_verdict.text
         return "kept" if self.passed else describe_failure(self)
@@ -780,7 +780,7 @@ def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -
     """
     arguments = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgrade_stored_result(data)}
     arguments |= {"_family": loaded._placeholder_mechanism, "_stored_verdict": read_stored_verdict(data)}
-    known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
+    known = {f.name: f for f in fields(Result) if f.init and f.name not in ("numbers", "nodes")}
     needed = {name for name, f in known.items() if f.default is MISSING and f.default_factory is MISSING}
     if missing := sorted(needed - arguments.keys()):
         raise UserError(f"{path}: {missing[0]!r} is missing; expected the result file of a finished run")

@@ -148,7 +148,8 @@ class RunStatistics:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the statistics as JSON data."""
-        data = {f.name: to_plain_data(getattr(self, f.name)) for f in fields(self) if f.name != "components"}
+        names = (f.name for f in fields(self) if f.init and f.name != "components")
+        data = {name: to_plain_data(getattr(self, name)) for name in names}
         components = [component.as_dict() for component in self.components]
         return {**data, "components": components, "component_size": self.component_size}
 
