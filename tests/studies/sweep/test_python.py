@@ -99,11 +99,12 @@ def test_values_are_stored_as_they_would_be_typed_and_text_stays_text(tmp_path):
     assert stored["overrides"] == ["record.every=0"]
 
 
-@pytest.mark.extended(only=["a b,b c,x y-grid1-diameters1"])
+@pytest.mark.extended(only=["a b,b c,x y-grid2-diameters2"])
 @pytest.mark.parametrize(
     ("edges", "grid", "diameters"),
     [
         ("a b,b c,c a", {"topology.directed": [False, True]}, [1, 2]),
+        ("a -> b,b -> c", {"topology.directed": [False]}, [2]),
         ("a b,b c,x y", {"topology.component": ["largest"]}, [2]),
         ("a b,b c", {"title": ["t"]}, [2]),
     ],
