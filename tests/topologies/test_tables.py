@@ -131,12 +131,29 @@ def test_only_a_workbook_with_several_filled_sheets_needs_the_key_sheet(tmp_path
     assert list(reading.read_graph_file("topology", "g.xlsx", tmp_path).nodes) == ["a", "b"]
     book.create_sheet("Old").append([0, 0])
     book.save(tmp_path / "g.xlsx")
-    with pytest.raises(Invalid, match="the sheets Edges, Old are filled; name one as `sheet`"):
+    with pytest.raises(
+        Invalid, match=r"Edges, Old are filled\); expected the name of one as topology.sheet[^;]*$"
+    ):
         reading.read_graph_file("topology", "g.xlsx", tmp_path)
     assert list(reading.read_graph_file("topology", "g.xlsx", tmp_path, worksheet="Edges").nodes) == [
         "a",
         "b",
     ]
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda path: reading.read_graph_file("topology", path.name, path.parent, worksheet="New"),
+        lambda path: preference_files.read_preference_file(path, sheet="New"),
+        lambda path: scenario_from_arguments([(0, 1)], utilities={"file": str(path), "sheet": "New"}),
+    ],
+    ids=["graph", "ballots", "agents"],
+)
+def test_the_refusal_of_a_sound_workbook_ends_in_the_remedy_and_not_in_a_format(tmp_path, read):
+    pytest.importorskip("openpyxl").Workbook().save(tmp_path / "t.xlsx")
+    with pytest.raises((Invalid, ScenarioError), match=r'no sheet "New"[^;]*; expected one of Sheet$'):
+        read(tmp_path / "t.xlsx")
 
 
 @pytest.mark.parametrize(

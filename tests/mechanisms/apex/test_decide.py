@@ -164,7 +164,7 @@ def test_a_workbook_gives_the_winner_of_the_chosen_sheet(option, winner, capsys)
         for sheet, tea in (("April", 9.5), ("May", 0.5)):
             pd.DataFrame({"Name": ["Ada", "Ben"], "Tea": tea, "Soup": 4}).to_excel(book, sheet_name=sheet)
     assert main(["decide", "vote", "t.xlsx"]) == 2
-    assert "the sheets April, May are filled; name one as --sheet" in capsys.readouterr().err
+    assert "the sheets April, May are filled; expected the name of one as --sheet" in capsys.readouterr().err
     assert main(f"decide vote t.xlsx {option} --out=run --set=mechanism.rounds=100".split()) == 0
     assert f"winner: {winner}" in capsys.readouterr().out
 
