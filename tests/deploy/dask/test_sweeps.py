@@ -169,7 +169,8 @@ def test_an_interrupted_sweep_stops_its_runs_and_resumes(url, scenario, monkeypa
         sweep(scenario, {"mechanism.rules.fault": ["none", "wait"]}, workers=url, out="sweep")
     Path("gate").touch()
     options = ["--grid", "mechanism.rules.fault=none,wait", "--seeds", "0", "--out", "sweep"]
-    monkeypatch.setattr("vicinal._studies.sweep.plotting.figure.save_sweep_figure", lambda *arguments: None)
+    monkeypatch.setattr("vicinal._studies.sweep.plotting.figure.build_metric_figure", lambda *_, **__: None)
+    monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", lambda *_: None)
     assert main(["sweep", scenario, *options, "--workers", url]) == 0
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 

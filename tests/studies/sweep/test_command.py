@@ -12,6 +12,7 @@ import pytest
 
 from vicinal import run
 from vicinal._cli import entry_point
+from vicinal._show.figures import canvas
 from vicinal._studies.sweep import pool
 from vicinal._studies.sweep.plotting import figure
 from vicinal._studies.sweep.plotting.statistics import MeanEstimate
@@ -41,7 +42,8 @@ def played(monkeypatch):
 def _no_figure(monkeypatch, request):
     """Disable plotting, which takes a second, except in the tests of the figure."""
     if "figure" not in request.node.name:
-        monkeypatch.setattr(figure, "save_sweep_figure", lambda *arguments: None)
+        monkeypatch.setattr(figure, "build_metric_figure", lambda *_, **__: None)
+        monkeypatch.setattr(canvas, "save_figure", lambda *_: None)
 
 
 def run_command(capsys, *arguments):
@@ -245,7 +247,10 @@ def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
         {"parameters": {"a": a, "b": "$_$"}, "runs": 1, "metrics": {"rounds": MeanEstimate(1, 2.0)}}
         for a in ("$_$", "plain")
     ]
-    figure.save_sweep_figure("demo", entries, ["a", "b"], ["rounds"], "student", tmp_path / "sweep.png")
+    drawn = figure.build_metric_figure(
+        "demo", entries, ["a", "b"], ["rounds"], "student", canvas.FigureStyle()
+    )
+    canvas.save_figure(drawn, tmp_path / "sweep.png")
     assert (tmp_path / "sweep.png").exists()
 
 

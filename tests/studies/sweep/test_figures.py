@@ -18,7 +18,7 @@ from tests.show.figures.inspection import (
 from vicinal._show.figures.canvas import make_figure_style
 from vicinal._show.figures.figure import MAX_RUNS
 from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure, require_few_combinations
-from vicinal._studies.sweep.plotting.figure import MAX_LINES, save_sweep_figure
+from vicinal._studies.sweep.plotting.figure import MAX_LINES, build_metric_figure
 from vicinal._studies.sweep.plotting.statistics import summarise_by_parameters
 
 
@@ -208,9 +208,7 @@ def test_names_in_the_legend_are_shortened_only_while_they_differ(functions, nam
     assert read_legend(plot(rows, x="rounds")) == [f"{name}, a.k = 1, b.k = 2, m = 3" for name in names]
 
 
-def test_the_commands_figure_has_the_means(monkeypatch, tmp_path):
-    figures = []
-    monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", lambda x, *_: figures.append(x))
+def test_the_commands_figure_has_the_means():
     summary = summarise_by_parameters([row({"k": 2}, y=3), row({"k": 2}, y=6)], ["k"], ["y"], "student")
-    save_sweep_figure("demo", summary, ["k"], ["y"], "student", tmp_path / "sweep.png")
-    assert means(figures[0].axes[0]) == [[[2, 4.5]]]
+    figure = build_metric_figure("demo", summary, ["k"], ["y"], "student", make_figure_style())
+    assert means(figure.axes[0]) == [[[2, 4.5]]]

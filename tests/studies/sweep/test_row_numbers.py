@@ -5,13 +5,13 @@ from unittest.mock import Mock
 
 import numpy as np
 import pytest
-from matplotlib.figure import Figure
 from scipy import stats
 
 from tests.results.judge.altered_runs import build_scenario
 from tests.show.figures.inspection import read_headline
 from tests.studies.deviate.textbook import SecondPrice
-from vicinal._studies.sweep.plotting.figure import draw_metric_panels
+from vicinal._show.figures.canvas import FigureStyle
+from vicinal._studies.sweep.plotting.figure import build_metric_figure
 from vicinal._studies.sweep.plotting.statistics import MeanEstimate, estimate_mean, summarise_by_parameters
 from vicinal._studies.sweep.running.measurement import measure_scenario
 from vicinal.errors import RunFailed
@@ -94,8 +94,7 @@ def test_the_figure_has_each_mean_with_its_interval_and_marks_failed_runs():
         }
         for graph, step, estimate, failed, broken in cells
     ]
-    figure = Figure()
-    draw_metric_panels(figure, "sweep", summary, ["graph", "step"], [metric], "student")
+    figure = build_metric_figure("sweep", summary, ["graph", "step"], [metric], "student", FigureStyle())
     (axes,) = figure.axes
     assert [means.get_xydata().tolist() for means, _, _ in axes.containers] == [[[0, 5], [1, 7]], [[1, 2]]]
     intervals = [[bar[:, 1].tolist() for bar in bars.get_segments()] for _, _, (bars,) in axes.containers]

@@ -26,7 +26,7 @@ from vicinal._studies.sweep.options import (
     SENT_METRICS,
 )
 from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure
-from vicinal._studies.sweep.plotting.figure import draw_metric_panels, order_keys
+from vicinal._studies.sweep.plotting.figure import build_metric_figure, order_keys
 from vicinal._studies.sweep.plotting.plot_keys import (
     find_replaced_key,
     find_table_labels,
@@ -41,9 +41,6 @@ from vicinal._studies.sweep.plotting.statistics import (
     SHARE_METRIC,
     add_partial_counts,
     count_broken_runs,
-    describe_error_scale,
-    describe_overheads,
-    describe_recorded_agents,
     has_convergence_metrics,
     is_of_own_agents,
     lead_with_outcome,
@@ -137,7 +134,7 @@ def plot_sweep(
         if center == "median":
             raise UserError('center median: metrics are drawn as means; it is for curves, as with x="rounds"')
         title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
-        build = partial(_build_metric_figure, table, x, _select_metrics(table, metrics), interval, title)
+        build = partial(_build_means, table, x, _select_metrics(table, metrics), interval, title)
     else:
         build = partial(_build_curves, table, parse_axes(x), metrics or (), center or "median")
     with report_unwritable(out), as_user_error(canvas.PlotUnavailable):
@@ -168,7 +165,7 @@ def _build_curves(
     return build_curve_figure(rows, keys, axes, style, metrics, center)
 
 
-def _build_metric_figure(
+def _build_means(
     table: pa.Table,
     x: str | None,
     metrics: Sequence[str],
@@ -194,22 +191,10 @@ def _build_metric_figure(
     is_pooled = warn_if_pooled(rows, keys)
     shares = [column.name for column in table.schema if str(column.type) == "bool"]
     summary = summarise_by_parameters(rows, keys, metrics, interval, shares=shares)
-    figure = canvas.create_empty_figure((style.width, style.height_factor * (1.4 + 2.0 * len(metrics))))
-    draw_metric_panels(
-        figure,
-        title if style.headline else None,
-        summary,
-        keys,
-        metrics,
-        interval,
-        style.scale,
-        overheads=describe_overheads(rows),
-        sample=describe_recorded_agents(rows),
-        divisor=describe_error_scale(rows),
-        labels=_name_own_metrics(rows, metrics),
-        unit="run" if is_pooled else "seed",
+    labels, unit = _name_own_metrics(rows, metrics), "run" if is_pooled else "seed"
+    return build_metric_figure(
+        title, summary, keys, metrics, interval, style, rows=rows, labels=labels, unit=unit
     )
-    return figure
 
 
 def _select_metrics(table: pa.Table, metrics: Sequence[str] | None) -> list[str]:

@@ -14,7 +14,6 @@ from vicinal._show.figures.bands import find_divergence_limit
 from vicinal._show.figures.canvas import (
     FAINT,
     MAX_LOOKS,
-    WIDTH,
     adapt_colour,
     blank_control_characters,
     choose_look,
@@ -41,12 +40,16 @@ from vicinal._studies.sweep.options import (
     SENT_METRICS,
 )
 from vicinal._studies.sweep.planning.grid_values import drop_module_names
-from vicinal._studies.sweep.plotting.statistics import SHARE_METRIC, comes_from_record
+from vicinal._studies.sweep.plotting.statistics import (
+    SHARE_METRIC,
+    comes_from_record,
+    describe_error_scale,
+    describe_overheads,
+    describe_recorded_agents,
+)
 from vicinal._studies.sweep.running.recorded_columns import FINAL_PREFIX
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
@@ -65,83 +68,48 @@ _MARK_ROW_INCHES = 0.1
 _DIGITS_PER_INCH = 12  # about so many in the default font
 
 
-def save_sweep_figure(
+def build_metric_figure(
     name: str,
     summary: Sequence[ParameterGroup],
     keys: Sequence[str],
     metrics: Sequence[str],
     interval: str,
-    path: Path,
-    overheads: Mapping[str, str] | None = None,
-    sample: str = "",
-    divisor: str = "",
-) -> None:
+    style: canvas.FigureStyle,
+    *,
+    rows: Sequence[dict[str, Any]] = (),
+    labels: Mapping[str, str] | None = None,
+    unit: str = "seed",
+) -> Figure:
     """Plot each metric's mean against the first swept parameter, with one line for each combination of the
     other parameters.
 
     Args:
-        name: the scenario's name.
+        name: begins the title.
         summary: the result of ``statistics.summarise_by_parameters``.
         keys: the grid's keys. If empty, each panel has a single point.
         metrics: one or more metrics, each plotted in its own panel.
         interval: the kind of confidence interval that the error bars show.
-        path: the output file, whose suffix selects the format.
-        overheads: the result of ``statistics.describe_overheads``.
-        sample: the result of ``statistics.describe_recorded_agents``.
-        divisor: the result of ``statistics.describe_error_scale``.
-    Raises:
-        PlotUnavailable: if matplotlib is not installed.
-        OSError: if the file cannot be written.
+        style: the size, the scale, and whether there is a title.
+        rows: the summarised runs, which tell what the metrics include.
+        labels: replaces the names of some metrics.
+        unit: what the title calls the rows behind each mean.
     """
-    with canvas.use_style(canvas.STYLE):
-        figure = canvas.create_empty_figure((WIDTH, 1.4 + 2.0 * len(metrics)))
-        draw_metric_panels(
-            figure,
-            name,
-            summary,
-            keys,
-            metrics,
-            interval,
-            overheads=overheads,
-            sample=sample,
-            divisor=divisor,
-        )
-        canvas.save_figure(figure, path)
-
-
-def draw_metric_panels(
-    figure: Figure,
-    name: str | None,
-    summary: Sequence[ParameterGroup],
-    keys: Sequence[str],
-    metrics: Sequence[str],
-    interval: str,
-    scale: str = "auto",
-    *,
-    overheads: Mapping[str, str] | None = None,
-    sample: str = "",
-    divisor: str = "",
-    labels: Mapping[str, str] | None = None,
-    unit: str = "seed",
-) -> None:
-    """Draw one panel per metric on an empty figure. Add a title unless ``name`` is None.
-
-    ``labels`` replaces the names of some metrics. The title counts the rows behind each mean as ``unit``.
-    """
+    figure = canvas.create_empty_figure((style.width, style.height_factor * (1.4 + 2.0 * len(metrics))))
+    sample, overheads = describe_recorded_agents(rows), describe_overheads(rows)
     x_axis = _ParameterAxis(keys[0] if keys else None, summary)
     lines = _group_into_lines(summary, keys[1:], x_axis)
     panels = figure.subplots(len(metrics), 1, sharex=True, squeeze=False)[:, 0]
     for axes, metric in zip(panels, metrics, strict=True):
-        label = (labels or {}).get(metric) or _name_metric(metric, sample, overheads or {})
-        if metric == "distance" and divisor:
+        label = (labels or {}).get(metric) or _name_metric(metric, sample, overheads)
+        if metric == "distance" and (divisor := describe_error_scale(rows)):
             label += f"\n({divisor})"
-        _draw_panel(axes, metric, label, lines, x_axis, scale)
+        _draw_panel(axes, metric, label, lines, x_axis, style.scale)
     figure.align_ylabels()
     panel_inches = estimate_margins(list(panels)).panel
     x_axis.draw(panels[-1], panel_inches, has_log_values=all(axes.get_yscale() == "log" for axes in panels))
     for axes, metric in zip(panels, metrics, strict=True):
         _enlarge_covered_points(axes, metric, lines[:MAX_LINES], x_axis)
-    if name is not None:
+    if style.headline:
         title = f"{name}: means over {_count_rows(summary, metrics, unit)}"
         if methods := _list_interval_methods(summary, metrics, interval):
             title += f", 95 % intervals ({'; '.join(methods)})"
@@ -157,6 +125,7 @@ def draw_metric_panels(
     fit_texts(figure, list(panels), [_MIN_PANEL_INCHES] * len(panels), above)
     warn_of_missing_glyphs(figure)
     prepare_for_edits(figure, list(panels))
+    return figure
 
 
 def order_keys(keys: Sequence[str], x: str | None = None) -> list[str]:
