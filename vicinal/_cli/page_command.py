@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import signal
 import sys
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal._caller.request import load_scenario as given
+from vicinal._cli.exit_handling import EXIT_FAILED, await_until_signal, print_error
 from vicinal._results.record.run_files.run_folder import resolve_newest_run
 from vicinal._show.page.address import DEFAULT_PAGE_PORT, draw_token
 from vicinal.errors import Interrupted, RunFailed, UserError
@@ -19,8 +21,6 @@ from vicinal.errors import Interrupted, RunFailed, UserError
 if TYPE_CHECKING:
     import argparse
     import socket
-
-    UntilSignal = Callable[[Coroutine[Any, Any, None]], Coroutine[Any, Any, None]]
 
 DESCRIPTION = """Serve a local web page that shows a run: the graph, the agents' states and allocations,
 convergence, a timeline of faults and a replay slider. A run in progress is shown live, without affecting it.
@@ -88,7 +88,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--quiet", action="store_true", help="print only the page's URL")
 
 
-def serve_page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
+def main(arguments: argparse.Namespace) -> int:
     """Serve the page until interrupted. An interrupt is the normal way to stop and returns 0."""
     target, options = _resolve_target(arguments)
     _check_port(arguments.port)
@@ -110,7 +110,7 @@ def serve_page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
                 work = _serve_run_list(Path(target), sock)
             else:
                 work = _serve_run(target, options, sock, arguments)
-            asyncio.run(until_signal(work))
+            asyncio.run(await_until_signal(work))
         except _RunNotStartedError as error:
             return error.code  # the run has already printed its error
         except Interrupted:
@@ -243,16 +243,13 @@ async def _serve_run(
             await cancel_and_wait([serving])
 
 
-def run_with_page(
-    arguments: argparse.Namespace, name: str, run: Callable[[], int], say: Callable[[object, int], int]
-) -> int:
+def run_with_page(arguments: argparse.Namespace, name: str, run: Callable[[], int]) -> int:
     """Execute a run while serving its web page. Keep serving the page until Ctrl-C, even if the run fails.
 
     Args:
         arguments: the arguments of ``vicinal run``. ``out`` is set if it is missing.
         name: the scenario's name.
         run: executes the run and returns its exit code.
-        say: prints an error and returns the exit code passed to it.
 
     Returns:
         The exit code of the run.
@@ -270,7 +267,7 @@ def run_with_page(
         try:
             code = run()
         except RunFailed as error:
-            code = say(error, 1)
+            code = print_error(error, EXIT_FAILED)
         if (arguments.out / "meta.json").exists():
             page_process.serve_until_interrupt()
     return code
@@ -289,9 +286,7 @@ async def _start_run_subprocess(
     from vicinal._show.page import scene
 
     name = str(given.load_user_scenario(scenario).spec.name)
-    if any(option.partition("=")[0] == "--out" for option in options):
-        out = Path(_option_value(options, "--out"))
-    else:
+    if (out := _find_out_option(options)) is None:
         out = Path("runs") / new_run_id(name)
         options = [*options, "--out", str(out)]
     process = await asyncio.create_subprocess_exec(
@@ -317,12 +312,12 @@ async def _start_run_subprocess(
     return out
 
 
-def _option_value(options: list[str], name: str) -> str:
-    for k, option in enumerate(options):
-        option_name, equals, value = option.partition("=")
-        if option_name == name:
-            return value if equals else options[k + 1] if k + 1 < len(options) else ""
-    return ""
+def _find_out_option(options: list[str]) -> Path | None:
+    for option, following in itertools.zip_longest(options, options[1:], fillvalue=""):
+        name, equals, value = option.partition("=")
+        if name == "--out":
+            return Path(value if equals else following)
+    return None
 
 
 async def _terminate_run(process: asyncio.subprocess.Process) -> None:

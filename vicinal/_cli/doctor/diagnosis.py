@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Literal
 
 # The status of a checked component. ``broken`` means that runs will fail, ``poor`` that runs will be slow or
@@ -25,7 +25,3 @@ class Diagnosis:
     verdict: DiagnosisStatus
     found: str
     todo: str = ""
-
-    def as_dict(self) -> dict[str, object]:
-        """Return the diagnosis as a JSON-serialisable dict."""
-        return asdict(self)

@@ -14,7 +14,6 @@ from vicinal._cli.doctor.diagnosis import Diagnosis
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 
-MIN_PYTHON = (3, 11)
 # Matches a requirement: the name, the version bounds, and an optional marker that names an extra.
 _REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:;\s*(?P<marker>.*))?\Z")
 _BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
@@ -40,12 +39,9 @@ EXTRAS = {
 _POSIX_EXTRAS = ("dask",)
 
 
-def check_python_version() -> Diagnosis:
-    """Check the Python version."""
-    observed = f"{sys.version.split()[0]}, {sys.executable}"
-    if sys.version_info < MIN_PYTHON:
-        return Diagnosis("Python", "broken", observed, "expected 3.11 or newer")
-    return Diagnosis("Python", "ok", observed)
+def describe_python() -> Diagnosis:
+    """Name the Python that runs. An older one than vicinal needs could not have imported it."""
+    return Diagnosis("Python", "ok", f"{sys.version.split()[0]}, {sys.executable}")
 
 
 def check_packages() -> list[Diagnosis]:
