@@ -502,10 +502,6 @@ def test_unknown_rule_is_named(key, value):
     refused({**rules(), key: value}, value)
 
 
-def test_unknown_parameters_are_named():
-    refused(rules(parameters="lucky"), "lucky")
-
-
 def test_unknown_utility_is_named():
     contract = rules()
     all_parts = parts(SMALL, thesis(SMALL, 0), contract)

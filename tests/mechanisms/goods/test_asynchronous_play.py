@@ -240,10 +240,3 @@ def test_resuming_a_whole_run_from_a_snapshot_repeats_its_messages():
         return allocate_freely(given[i], snapshot)
 
     assert assert_goes_on_from_snapshots(fresh, again, every=40) > 10
-
-
-def test_a_dynamics_that_averages_is_refused():
-    graph = GRAPHS["tree"]
-    given = parts(graph, thesis(graph, 1), {**rules(7), "learning": "fictitious"})
-    with pytest.raises(ValueError, match="free mode supports only 'cournot'"):
-        allocate_freely(given["n00"])

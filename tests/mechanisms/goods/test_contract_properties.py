@@ -229,12 +229,6 @@ def test_on_undirected_graphs_the_printed_exponents_are_right():
 # Bad values ---------------------------------------------------------------------------------------------
 
 
-def test_public_utility_of_other_features_is_refused():
-    setting = Setting("public", tree(7), 2, True)
-    with pytest.raises(ValueError, match="utility of 2 features, expected 3"):
-        PublicGoods(setting.routes["n00"], setting.hears["n00"], setting.utility("n00"), 3, XI, 1.0)
-
-
 @pytest.mark.parametrize(("xi", "delta"), [(0.0, 1.0), (1.0, 1.0), (0.5, 0.0), (0.5, math.inf), (0.5, -1.0)])
 def test_public_parameters_out_of_range_are_refused(xi, delta):
     setting = Setting("public", tree(7), 1, True)

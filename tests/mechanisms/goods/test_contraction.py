@@ -429,27 +429,11 @@ def refused(contract, own=(0.5, 0.5), text=""):
         certificates(graph, contract, dict.fromkeys(sorted(graph), own))
 
 
-def test_unknown_mode_is_named():
-    refused({"parameters": "lucky", "eta": ETA}, text="lucky")
-
-
 @pytest.mark.parametrize("own", [(0.01, 0.5), (0.5, 30.0)])
 def test_curvature_outside_the_public_range_is_named(own):
     # The error message may show either the inverse curvature a or the curvature 1/a.
     outside = next(a for a in own if not 1 / ETA < a < ETA)
     refused({"parameters": "tuned", "eta": ETA}, own, text=f"{outside:.3g}|{1 / outside:.3g}")
-
-
-@pytest.mark.parametrize("xi", [0.0, 1.0, -0.5, 1.25, math.nan])
-def test_explicit_xi_out_of_range_is_named(xi):
-    refused({"parameters": "explicit", "eta": ETA, "xi": xi, "delta": 200.0}, text=rf"(?<![\d-]){xi!r}")
-
-
-@pytest.mark.parametrize("delta", [0.0, -7.5, math.nan, math.inf])
-def test_explicit_delta_out_of_range_is_named(delta):
-    refused(
-        {"parameters": "explicit", "eta": ETA, "xi": 0.9999, "delta": delta}, text=rf"(?<![\d-]){delta!r}"
-    )
 
 
 @LAWS

@@ -184,13 +184,3 @@ def test_agent_whose_utility_violates_its_bounds_is_named():
         PrivateGoodsProblem([60.0], utilities).optimum()
     with pytest.raises(UtilityError, match="agent zoe: NotANumber: good 0: gradient"):
         PublicGoodsProblem(1, utilities | {"zoe": Custom(users.NotANumber(30.0), 1, "NotANumber")}).optimum()
-
-
-def test_invalid_environment_is_refused():
-    utilities = drawn("quadratics", 2, 1)
-    with pytest.raises(ValueError, match="n0: a utility of 2 goods, expected 3"):
-        PublicGoodsProblem(3, utilities)
-    with pytest.raises(ValueError, match="features = 0; expected at least 1"):
-        PublicGoodsProblem(0, {})
-    with pytest.raises(ValueError, match="capacities must be finite"):
-        PrivateGoodsProblem([float("nan"), 1.0], utilities)

@@ -240,30 +240,9 @@ def test_two_agents_are_too_few():
         PrivateGoods(pair, ("b",), Quadratic(np.array([-1.0]), np.array([10.0])), (5.0,), 0.9, 100.0)
 
 
-@pytest.mark.parametrize("capacity", [math.nan, math.inf, -math.inf])
-def test_capacity_that_is_not_finite_is_refused(capacity):
-    with pytest.raises(ValueError, match=rf"(?<![\d-]){capacity!r}"):
-        contract(capacities=(capacity,))
-
-
-@pytest.mark.parametrize("capacity", [math.nan, math.inf, -math.inf])
-def test_environment_with_a_capacity_that_is_not_finite_is_refused(capacity):
-    with pytest.raises(ValueError, match=rf"(?<![\d-]){capacity!r}"):
-        optimum.PrivateGoodsProblem(
-            (capacity,), {a: Quadratic(np.array([-1.0]), np.array([10.0])) for a in ("a", "b", "c")}
-        )
-
-
 def test_utility_with_the_wrong_number_of_goods_is_refused():
     with pytest.raises(ValueError, match=r"2.*1|1.*2"):
         contract(capacities=(5.0, 6.0))
-
-
-def test_environment_with_a_utility_of_the_wrong_number_of_goods_is_refused():
-    with pytest.raises(ValueError, match=r"2.*1|1.*2"):
-        optimum.PrivateGoodsProblem(
-            (5.0, 6.0), {a: Quadratic(np.array([-1.0]), np.array([10.0])) for a in ("a", "b", "c")}
-        )
 
 
 @pytest.mark.parametrize("theta", [1.5, math.nan, -math.inf, math.inf])

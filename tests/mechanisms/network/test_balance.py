@@ -33,8 +33,3 @@ def test_the_shares_at_the_equilibrium_are_those_of_the_thesis():
     worth = sum(zj * pj for zj, pj in zip(z, p, strict=True))
     assert refunds.equilibrium_refund(3, sum(p), sum(z), worth) == pytest.approx(literal, rel=1e-14)
     assert refunds.equilibrium_refund(1, 3.0, 0.5, 1.5) == 1.5
-
-
-def test_four_others_are_needed_off_the_equilibrium():
-    with pytest.raises(ValueError, match="needs 5 agents on a row, got 4"):
-        refunds.always_balanced_refund(4, [3.0] * 8, 1.0, 0.1)

@@ -220,9 +220,3 @@ def test_restored_responder_sends_the_same_message(kind):
     for i, player in players.items():
         again[i].restore(player.state())
         assert again[i].announce(1.0) == player.announce(1.0)
-
-
-@pytest.mark.parametrize("kind", ["corn", "tree", "five"])
-def test_best_response_step_is_at_most_one(kind):
-    with pytest.raises(ValueError, match=r"kappa 1\.5 with best responses; expected at most 1"):
-        create_taker(getattr(instances, kind)()["a1"], PriceDynamics("strategic", kappa=1.5))

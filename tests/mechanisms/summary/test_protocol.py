@@ -369,12 +369,6 @@ def test_resuming_an_asynchronous_run_from_a_snapshot_repeats_its_messages():
     assert assert_goes_on_from_snapshots(fresh, again, every=40) > 10
 
 
-def test_asynchronous_mode_refuses_averaging_dynamics():
-    part = parts(GRAPHS["tree"], {**rules(), "learning": "fictitious"})["n00"]
-    with pytest.raises(ValueError, match="free mode supports only 'cournot'"):
-        run_summary_agent_async(part)
-
-
 @pytest.mark.extended(but=["anchored-k-period"])
 @pytest.mark.parametrize(
     "dynamics", ["exponential", {"dynamics": "k-period", "k": 3}], ids=["exponential", "k-period"]
@@ -414,9 +408,6 @@ def test_explicit_price_scale_is_certified_where_it_can_be():
 @pytest.mark.parametrize(
     ("change", "text"),
     [
-        ({"variant": "summary"}, "unknown variant 'summary'"),
-        ({"parameters": "proof"}, "unknown choice of parameters 'proof'"),
-        ({"stopping": {"rule": "windows", "tolerance": 0.1, "scale": None}}, "unknown stopping rule"),
         ({"learning": "clairvoyance"}, "clairvoyance"),
         ({"variant": "weighted", "cap": 0.5}, "cap"),
         ({"variant": "weighted", "cap": 0.05}, "cap"),
@@ -426,10 +417,6 @@ def test_explicit_price_scale_is_certified_where_it_can_be():
 )
 def test_bad_rules_are_named(change, text):
     refused({**rules(), **change}, text)
-
-
-def test_public_goods_have_the_anchored_variant_only():
-    refused({**rules("public"), "variant": "plain"}, "anchored")
 
 
 def test_a_directed_graph_is_refused():

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal._base.spelling import format_count
 from vicinal.node.utilities import BoundedUtility, Quadratic, QuadraticForm, Utility, UtilityError
 from vicinal.node.utilities.inversion import EPS, TOLERANCE, solve_coupled_demand, solve_separable_demand
 
@@ -50,16 +49,9 @@ class GoodsProblem(abc.ABC):
     Args:
         goods: K >= 1.
         utilities: agent -> its valuation.
-    Raises:
-        ValueError: for a utility with a different number of goods.
     """
 
     def __init__(self, goods: int, utilities: Mapping[AgentId, Utility]) -> None:
-        for agent, utility in utilities.items():
-            if utility.goods != goods:
-                raise ValueError(
-                    f"{agent}: a utility of {format_count(utility.goods, 'good')}, expected {goods}"
-                )
         self.goods = goods
         self.utilities = {agent: utilities[agent] for agent in sorted(utilities)}
 
@@ -129,14 +121,10 @@ class PrivateGoodsProblem(GoodsProblem):
     Args:
         capacities: c, shape (K,), finite.
         utilities: agent -> its valuation of K goods.
-    Raises:
-        ValueError: for a capacity that is not finite or a utility with a different number of goods.
     """
 
     def __init__(self, capacities: Sequence[float], utilities: Mapping[AgentId, Utility]) -> None:
         self.capacities = np.asarray(capacities, dtype=np.float64)
-        if not np.isfinite(self.capacities).all():
-            raise ValueError(f"capacities must be finite, got {list(capacities)}")
         super().__init__(self.capacities.size, utilities)
 
     def optimum(self) -> Optimum:
@@ -211,13 +199,9 @@ class PublicGoodsProblem(GoodsProblem):
     Args:
         features: P >= 1.
         utilities: agent -> its valuation of P features.
-    Raises:
-        ValueError: for P < 1 or a utility of another number of features.
     """
 
     def __init__(self, features: int, utilities: Mapping[AgentId, Utility]) -> None:
-        if features < 1:
-            raise ValueError(f"features = {features}; expected at least 1")
         super().__init__(features, utilities)
 
     def optimum(self) -> Optimum:

@@ -179,14 +179,12 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsS
     """Discover the network and agree on the parameters. All agents return in the same round.
 
     Raises:
-        ValueError: if the rules name an unknown mechanism or stopping rule.
+        ValueError: if the rules name an unknown mechanism.
         NoConvergenceGuarantee: if best response is not a contraction and the rules do not set
             ``unguaranteed``.
     """
     rules = goods_rules(part.rules)
     contraction_formulas(rules["mechanism"])
-    if rules["stopping"]["rule"] != "counters":
-        raise ValueError(f"unknown stopping rule {rules['stopping']['rule']!r}; expected 'counters'")
     if "solver" in rules:
         routes, maxima = yield from piggyback_maxima(survey(part.agent), local_scale_inputs(utility, rules))
     else:

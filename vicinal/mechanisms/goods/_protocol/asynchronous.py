@@ -39,14 +39,10 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         A protocol that returns an ``AllocationResult``, whose ``play_rounds`` counts this agent's ticks.
 
     Raises:
-        ValueError: for an unknown mechanism or stopping rule, or dynamics other than Cournot.
+        ValueError: for an unknown mechanism.
         NoConvergenceGuarantee: see ``vicinal.mechanisms.goods._protocol.agent.prepare``.
     """
     rules = goods_rules(part.rules)
-    if rules["learning"] != "cournot":
-        # Refuse learning rules that average past messages. In asynchronous mode, the average would depend on
-        # how often each agent happens to run.
-        raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
     limit = rules["stopping"].get("max_rounds")

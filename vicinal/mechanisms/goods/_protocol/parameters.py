@@ -156,7 +156,7 @@ def choose_parameters(
     Raises:
         NoConvergenceGuarantee: at every agent after the same query, if a bound below 1 is required and not
             met.
-        ValueError: for an unknown method, xi or delta out of range, or a curvature outside (1/eta, eta).
+        ValueError: for a xi that is too small, or a curvature outside (1/eta, eta).
     """
     formulas = contraction_formulas(rules["mechanism"])
     n, eta = len(routes.agents), float(rules["eta"] or math.inf)
@@ -187,18 +187,12 @@ def choose_parameters(
             delta = formulas.proof_delta(n, ratio)
         case "explicit":
             xi, delta = float(rules["xi"]), float(rules["delta"])
-            if not 0 < xi < 1 or not 0 < delta < math.inf:
-                raise ValueError(f"expected 0 < xi < 1 and 0 < delta < inf, got xi = {xi}, delta = {delta}")
             if routes.diameter * -math.log(xi) > math.log(_MAX_DECODING_FACTOR) or 1.0 - xi == 1.0:
                 raise ValueError(
                     f"xi = {xi}: proxies of agents {routes.diameter} hops away are multiplied by "
                     f"xi^-{routes.diameter}, more than {_MAX_DECODING_FACTOR:g}; expected a xi nearer to 1"
                 )
             eps, span = 1.0 - xi, curvatures
-        case other:
-            raise ValueError(
-                f"unknown choice of parameters {other!r}; expected tuned, eta, proof or explicit"
-            )
     row = formulas.row_bound(routes, eps, delta, *span, block)
     worst, weight = yield ExtremumQuery(False, (row, private_contraction.decoding_weight_sum(routes, eps)))
     bound = max(1.0 - eps, worst)

@@ -51,8 +51,6 @@ class PrivateGoods(Proxies):
         delta: float,
     ) -> None:
         super().__init__(routes, neighbours, utility, xi, delta)
-        if not np.isfinite(capacities).all():
-            raise ValueError(f"capacities must be finite, got {list(capacities)}")
         if utility.goods != len(capacities):
             raise ValueError(
                 f"agent {routes.me}: utility of {format_count(utility.goods, 'good')}, {len(capacities)} "

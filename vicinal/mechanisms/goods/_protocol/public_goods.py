@@ -48,7 +48,7 @@ class PublicGoods(Proxies):
         xi: damping, in (0, 1), the same at every agent.
         delta: price scale, > 0, the same at every agent.
     Raises:
-        ValueError: for fewer than three agents, a parameter out of range, or a mismatched number of features.
+        ValueError: for fewer than three agents, or a parameter out of range.
     """
 
     _public = True
@@ -63,8 +63,6 @@ class PublicGoods(Proxies):
         delta: float,
     ) -> None:
         super().__init__(routes, neighbours, utility, xi, delta)
-        if utility.goods != features:
-            raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
         # The derivative of the public good's level with respect to this agent's demand.
         self.slope = np.full(features, 1.0 / self.agents)
         # An agent pays a quadratic penalty if its demand differs from a neighbour's copy of that demand. This

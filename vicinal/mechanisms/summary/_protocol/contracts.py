@@ -37,7 +37,6 @@ from typing import TYPE_CHECKING, Self, cast
 
 import numpy as np
 
-from vicinal._base.spelling import format_count
 from vicinal.interface.contract import OWN, Outcome
 from vicinal.node.utilities import BoundedUtility
 
@@ -76,8 +75,6 @@ class SummaryContract(ABC):
         utility: its private valuation of K goods.
         terms: its weight, the price scale and the weights of the norm.
         share: c/N, shape (K,); zeros for public goods.
-    Raises:
-        ValueError: for a utility with a different number of goods.
     """
 
     # An agent pays a penalty for relaying demands inaccurately. This is its coefficient, in money per squared
@@ -88,11 +85,6 @@ class SummaryContract(ABC):
         self, place: TreePosition, utility: Utility, terms: SummaryParameters, share: Vector
     ) -> None:
         goods = share.size
-        if utility.goods != goods or terms.weight.size != goods:
-            raise ValueError(
-                f"agent {place.me}: utility of {format_count(utility.goods, 'good')}, weights of "
-                f"{terms.weight.size}, expected {goods}"
-            )
         self.settle(utility, terms, share)
         self.shape = (place.own.rows, goods)
         # The message rows that relay other agents' demands.

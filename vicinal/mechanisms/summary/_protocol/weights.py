@@ -133,7 +133,7 @@ def curvature_bounds_of_utility(utility: Utility, rules: GoodsRules) -> Curvatur
     of its inverse.
 
     Raises:
-        ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
+        ValueError: for a curvature outside (1/eta, eta).
     """
     eta = float(rules["eta"] or math.inf)
     lowest, highest = utility.curvature
@@ -142,13 +142,10 @@ def curvature_bounds_of_utility(utility: Utility, rules: GoodsRules) -> Curvatur
             f"-v'' in [{lowest.min():.6g}, {highest.max():.6g}], "
             f"expected inside (1/eta, eta) = ({1 / eta:.6g}, {eta:.6g})"
         )
-    match rules["parameters"]:
-        case "tuned" | "explicit":
-            low, high = (lowest, highest) if "features" in rules else (1.0 / highest, 1.0 / lowest)
-        case "eta":
-            low, high = np.full(utility.goods, 1.0 / eta), np.full(utility.goods, eta)
-        case other:
-            raise ValueError(f"unknown choice of parameters {other!r}; expected tuned, eta or explicit")
+    if rules["parameters"] == "eta":
+        low, high = np.full(utility.goods, 1.0 / eta), np.full(utility.goods, eta)
+    else:
+        low, high = (lowest, highest) if "features" in rules else (1.0 / highest, 1.0 / lowest)
     return build_curvature_bounds(low, high, utility.separable)
 
 
@@ -225,13 +222,9 @@ def compute_parameters(
         public: whether the goods are public.
 
     Raises:
-        ValueError: if the variant is unknown, or does not support this environment or number of agents.
+        ValueError: if the variant does not support this number of agents.
     """
     variant = contract["variant"]
-    if variant not in VARIANTS:
-        raise ValueError(f"unknown variant {variant!r}; expected one of {', '.join(VARIANTS)}")
-    if public and variant != "anchored":
-        raise ValueError(f"variant {variant!r} is for private goods; public goods have 'anchored'")
     columns = own.low.size
     goods = max(1, columns - 1)
     by_good = tree.maxima[0] == 0.0

@@ -105,7 +105,7 @@ class MulticastContract(LinkContract):
         zeta: float = 1.0,
         printed: bool = False,
     ) -> None:
-        super().__init__(me, valuation, links, strong, eta=eta, xi=xi, zeta=zeta)
+        super().__init__(me, valuation, links, strong)
         self.groups = {name: link.users_by_group() for name, link in self.links.items()}
         self.printed = printed
         self.eta = eta
