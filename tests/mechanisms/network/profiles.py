@@ -129,7 +129,7 @@ def play_best_responses(
 
 def vectorised_payoff_function(
     contract: NetworkContract, tables: Tables, rest: float
-) -> Callable[[Vector], Vector] | None:
+) -> Callable[[Vector], Vector]:
     """Return a function that maps an array of positive demands to the agent's payoffs. For each demand, the
     agent is assumed to choose the rest of its message optimally.
 
@@ -138,11 +138,9 @@ def vectorised_payoff_function(
         tables: the profile of quotes. The agent's own entries are ignored.
         rest: the scaling factor that the other channels allow.
     Returns:
-        A function from shape (n,) to (n,), or None if the contract has no vectorised form.
+        A function from shape (n,) to (n,).
     """
     payoffs_at = payoff_function_of_views(contract, [(tables, rest)])
-    if payoffs_at is None:
-        return None
     return lambda y: payoffs_at(y[np.newaxis])[0]
 
 

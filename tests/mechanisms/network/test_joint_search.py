@@ -81,14 +81,6 @@ def test_a_joint_search_finds_the_responses_of_single_searches(kind, seed):
     assert min(regrets[:3]) > 0.0
 
 
-def test_a_contract_without_a_vectorised_form_is_searched_jointly_too():
-    contracts = instances.tree(printed=True)
-    views = list_views(contracts, "a5", draw_profiles(contracts, 0)[::3])
-    single = [best_response.search_best_response(contracts["a5"], *view) for view in views]
-    assert best_response.search_best_responses(contracts["a5"], views) == single
-    assert single[0] != single[1]
-
-
 @pytest.mark.extended("whole runs", but=["unicast"])
 @pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
 def test_a_run_has_the_same_regrets_however_many_steps_are_searched_jointly(mechanism, monkeypatch, tmp_path):

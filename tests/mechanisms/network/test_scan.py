@@ -65,18 +65,3 @@ def test_the_search_finds_the_best_of_a_fine_grid():
         assert at is not None
         assert found.payoff >= at(np.geomspace(1e-4, 1e3, 20001)).max() - 1e-9
         assert found.payoff == best_response.payoff_given_quotes(c, own, rest, found.quotes)
-
-
-def test_a_contract_without_a_quick_form_is_searched_all_the_same():
-    contracts = instances.tree(printed=True)
-    takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
-    step = next(run_centrally(takers))
-    assert vectorised_payoff_function(contracts["a1"], step.tables, 1.0) is None
-    every = best_response.scaling_limits_by_link(contracts, step.tables)
-    own = {n: step.tables[n] for n in contracts["a1"].channels}
-    assert (
-        best_response.search_best_response(
-            contracts["a1"], own, best_response.scaling_limit_of_other_links(contracts["a1"], every)
-        ).gain
-        > 0.0
-    )

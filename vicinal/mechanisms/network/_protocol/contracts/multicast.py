@@ -13,8 +13,7 @@ wbar the mean w of the other groups, n_k = max a y, m_k = r n_k:
     tax, strong + zeta (rho_i - r)^2 - sum over own links of rhobar/(N^l - 1) sum over the others of a q1 y
 
 The redistribution uses the payers' own q1, as corrected (erratum 1). As printed it uses the q2 of their
-predecessors: an agent's q2 then sets its successor's payment, part of which the agent receives. This is
-kept as ``printed=True``, to show that it can be gamed; do not use it for anything else.
+predecessors: an agent's q2 then sets its successor's payment, part of which the agent receives.
 
 At an equilibrium, every group's prices add up to the link's multiplier, and a receiver below its group's rate
 has the price 0.
@@ -86,7 +85,6 @@ class MulticastContract(LinkContract):
         strong: whether budget balance at the equilibrium is strong or weak.
         eta, xi: the small positive weights of the two slack terms.
         zeta: the positive weight of the penalty for a wrong guess of r.
-        printed: whether to use the refund as printed in the thesis, which is manipulable.
     Raises:
         ValueError: naming the agent and the link, if the input violates the mechanism's assumptions.
     """
@@ -103,11 +101,9 @@ class MulticastContract(LinkContract):
         eta: float = 0.02,
         xi: float = 0.02,
         zeta: float = 1.0,
-        printed: bool = False,
     ) -> None:
         super().__init__(me, valuation, links, strong)
         self.groups = {name: link.users_by_group() for name, link in self.links.items()}
-        self.printed = printed
         self.eta = eta
         self.xi = xi
         self.zeta = zeta
@@ -200,22 +196,7 @@ class MulticastContract(LinkContract):
         agent's tax refund is computed from that amount.
         """
         link = self.links[name]
-        return math.fsum(
-            a * (self._published_price(name, table, j) if self.printed else table[j][Q1]) * table[j][Y]
-            for j, a in link.coefficients.items()
-            if j != self.me
-        )
-
-    def _published_price(self, name: str, table: Table, payer: AgentId) -> float:
-        link, groups = self.links[name], self.groups[name]
-        assert link.groups is not None
-        predecessor, _ = ring_neighbours(groups, link, payer)
-        if predecessor != payer:
-            return table[predecessor][Q2]
-        sums = [
-            math.fsum(table[j][Q1] for j in members) for k, members in groups.items() if payer not in members
-        ]
-        return math.fsum(sums) / len(sums)
+        return math.fsum(a * table[j][Q1] * table[j][Y] for j, a in link.coefficients.items() if j != self.me)
 
 
 def ring_neighbours(
