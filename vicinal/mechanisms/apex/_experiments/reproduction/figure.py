@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 _HEIGHT = 4.2  # inches
 
 
-def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
+def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> Path:
     """Plot the distance from equilibrium against the number of rounds. Measurements are lines with filled
     markers, and the reference values of a centralised prototype are open markers.
 
@@ -66,3 +66,4 @@ def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
         axes.set_ylabel("largest utility shortfall (favourite = 1)")
         axes.set_title("Items: distance from a competitive equilibrium with equal incomes")
         axes.legend(frameon=False, loc="upper right")
+    return path

@@ -12,20 +12,21 @@ from vicinal._caller.request.load_scenario import parse_seed_range
 from vicinal._caller.threads.pool_worker import map_in_processes
 from vicinal._results.record.measurements.parquet import RecordError
 from vicinal._results.record.run_files import directory
-from vicinal._show.figures.canvas import PlotUnavailable
 from vicinal.errors import UserError
 from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms._reproductions import draw_or_warn, same_if
 from vicinal.mechanisms.apex._experiments.reproduction.cases import (
     REFERENCE_DISTANCES,
     REFERENCE_REGRETS,
     list_cases,
     measure_case,
 )
+from vicinal.mechanisms.apex._experiments.reproduction.figure import plot_equilibrium_distances
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+    from vicinal.interface.reproduction import ReproduceOptions
     from vicinal.mechanisms.apex._experiments.reproduction.cases import ApexCase
 
 MEASUREMENTS_FILE, FIGURE_FILE = "measured.json", "distances.png"
@@ -71,18 +72,7 @@ class ApexReproduction:
             raise RecordError(
                 f"{where / MEASUREMENTS_FILE}: {error!r}; expected a file written by vicinal reproduce"
             ) from error
-        try:
-            from vicinal.mechanisms.apex._experiments.reproduction.figure import plot_equilibrium_distances
-
-            plot_equilibrium_distances(rows, where / FIGURE_FILE)
-        except PlotUnavailable as error:
-            warn(str(error))
-            return claims, []
-        return claims, [where / FIGURE_FILE]
-
-
-def _verdict_text(good: bool) -> Verdict:
-    return "same" if good else "differs"
+        return claims, draw_or_warn(lambda: [plot_equilibrium_distances(rows, where / FIGURE_FILE)], warn)
 
 
 def _select_measurements(rows: Rows, experiment: str, **filters: Any) -> list[dict[str, float]]:
@@ -99,7 +89,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "a compromise wins between two opposed groups",
             "above 0.99",
             f"{x:.4f}",
-            _verdict_text(x > 0.99),
+            same_if(x > 0.99),
             own_reference=True,
         )
     for measurements in _select_measurements(rows, "not-by-vcg"):
@@ -109,7 +99,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "an equilibrium that VCG prices do not support",
             "there is one",
             f"error {missed:.1g}",
-            _verdict_text(missed < 1e-9),
+            same_if(missed < 1e-9),
             "Prices (1.1, 0.9, 2, 0) for utilities (11, 9, 14, 0) and (0, 0, 10, 0)",
         )
         yield Claim(
@@ -117,7 +107,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "agents find the equilibrium with VCG prices",
             "0.15 of the third item",
             f"{third:.3f}",
-            _verdict_text(abs(third - 0.15) < 0.01),
+            same_if(abs(third - 0.15) < 0.01),
         )
     for measurements in _select_measurements(rows, "equal-rows"):
         spread = measurements["spread"]
@@ -126,7 +116,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "equal preferences give equal utilities",
             "0",
             f"{spread:.4f} apart",
-            _verdict_text(spread <= 0.005),
+            same_if(spread <= 0.005),
             own_reference=True,
         )
     for measurements in _select_measurements(rows, "two-pairs"):
@@ -137,7 +127,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "two competing pairs take turns, at bids of twice the budget",
             "1/2 and 2",
             f"{x:.3f} and {bid:.2f}",
-            _verdict_text(good),
+            same_if(good),
             "The paper's bids of 1 and charges of 1/2 correspond to a budget of 1/2 per round",
             own_reference=True,
         )
@@ -148,7 +138,7 @@ def _report_examples(rows: Rows) -> Iterator[Claim]:
             "a common ranking on both sides gives every agent 1/2",
             "1/2",
             f"{low:.3f} to {high:.3f}",
-            _verdict_text(low > 0.48 and high < 0.52),
+            same_if(low > 0.48 and high < 0.52),
             "The paper has equally likely pairs, which is only one of many equilibria",
             own_reference=True,
         )
@@ -164,7 +154,7 @@ def _report_theorem5(rows: Rows) -> Iterator[Claim]:
             "random utilities have such an equilibrium",
             "all",
             f"{len(solved)} of {len(measurements)}, exact to {worst:.0e}",
-            _verdict_text(len(solved) == len(measurements)),
+            same_if(len(solved) == len(measurements)),
             "Found by Newton's method from the end of a run; a failed search does not refute the theorem",
         )
 
@@ -202,7 +192,7 @@ def _compare_with_reference(section: str, text: str, reference: float, values: l
         text,
         f"{reference:g}",
         f"{median:.4f}",
-        _verdict_text(median <= REFERENCE_SLACK * reference),
+        same_if(median <= REFERENCE_SLACK * reference),
         note,
         own_reference=True,
     )

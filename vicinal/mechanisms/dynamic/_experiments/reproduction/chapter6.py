@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal._show.figures.canvas import PlotUnavailable
 from vicinal.errors import UserError
 from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms._reproductions import draw_or_warn, same_if
 from vicinal.mechanisms.dynamic._experiments.reproduction import figures
 from vicinal.mechanisms.dynamic._experiments.reproduction.solved_games import (
     GAMES,
@@ -24,7 +24,7 @@ from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+    from vicinal.interface.reproduction import ReproduceOptions
 
 GAMES_FILE = "games.json"
 OTHER_EQUILIBRIUM_NOTE = (
@@ -71,11 +71,7 @@ class Chapter6:
             *_compare_published_numbers(games_by_delta),
             *_compare_existence_claims(games),
         ]
-        try:
-            return claims, figures.plot_contribution_figures(games_by_delta, where)
-        except PlotUnavailable as error:
-            warn(str(error))
-            return claims, []
+        return claims, draw_or_warn(lambda: figures.plot_contribution_figures(games_by_delta, where), warn)
 
 
 def free_riding_threshold(game: SolvedGame) -> float:
@@ -92,13 +88,11 @@ def free_riding_threshold(game: SolvedGame) -> float:
 def _compare_figures(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]:
     worst = max(game.residual for game in games_by_delta.values())
     ours = f"residual ≤ {worst:.0e}"
-    yield Claim("Fig. 20-24", "a solution at every belief", "yes", ours, _claim_status(worst <= 1e-6))
+    yield Claim("Fig. 20-24", "a solution at every belief", "yes", ours, same_if(worst <= 1e-6))
     one_stage_game = games_by_delta[0.0]
     never_contributes = not np.array(one_stage_game.high).any()
     ours = "never" if never_contributes else "at times"
-    yield Claim(
-        "Fig. 20", "high cost, delta = 0: contributes", "never", ours, _claim_status(never_contributes)
-    )
+    yield Claim("Fig. 20", "high cost, delta = 0: contributes", "never", ours, same_if(never_contributes))
     closed = _one_stage_contribution()
     error = float(np.abs(np.array(one_stage_game.low) - closed).max())
     yield Claim(
@@ -106,7 +100,7 @@ def _compare_figures(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]
         "low cost, delta = 0",
         "closed form",
         f"off by {error:.0e}",
-        _claim_status(error <= 1e-6),
+        same_if(error <= 1e-6),
         own_reference=True,
     )
     thresholds = [free_riding_threshold(games_by_delta[delta]) for delta in (0.0, 0.5, 0.95)]
@@ -115,7 +109,7 @@ def _compare_figures(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]
         "pi_1 = 0.9, low cost: waits up to a pi_2",
         "that grows with delta",
         " < ".join(f"{x:g}" for x in thresholds),
-        _claim_status(thresholds[0] < thresholds[1] < thresholds[2]),
+        same_if(thresholds[0] < thresholds[1] < thresholds[2]),
     )
     for figure, delta in ((22, 0.5), (24, 0.95)):
         max_probability = float(np.max(games_by_delta[delta].high))
@@ -124,7 +118,7 @@ def _compare_figures(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]
             f"high cost, delta = {delta:g}: contributes",
             "at low pi_1, high pi_2",
             "never" if not max_probability else f"up to {max_probability:.2g}",
-            _claim_status(max_probability > 0.0),
+            same_if(max_probability > 0.0),
             OTHER_EQUILIBRIUM_NOTE if not max_probability else "",
             known=True,
         )
@@ -142,7 +136,7 @@ def _compare_published_numbers(games_by_delta: dict[float, SolvedGame]) -> Itera
             f"{name} cost, delta = 0.95: range",
             f"[{low:g}, {high:g}]",
             f"[{ours[0]:.3g}, {ours[1]:.3g}]",
-            _claim_status(abs(ours[0] - low) < 5e-4 and abs(ours[1] - high) < 5e-4),
+            same_if(abs(ours[0] - low) < 5e-4 and abs(ours[1] - high) < 5e-4),
             RANGE_NOTE,
             known=True,
         )
@@ -154,7 +148,7 @@ def _compare_published_numbers(games_by_delta: dict[float, SolvedGame]) -> Itera
             f"cost {cost:g}: with and without coordination",
             f"{full:g}, {alone:g}",
             f"{together:.3g}, {apart:.3g}",
-            _claim_status(abs(together - full) < 5e-4 and abs(apart - alone) < 5e-4),
+            same_if(abs(together - full) < 5e-4 and abs(apart - alone) < 5e-4),
         )
     if patient.learned is not None and patient.starts is not None:
         yield Claim(
@@ -162,7 +156,7 @@ def _compare_published_numbers(games_by_delta: dict[float, SolvedGame]) -> Itera
             "delta = 0.95: both types are learnt",
             "from almost all beliefs",
             f"from {patient.starts:.0%} of them",
-            _claim_status(patient.starts >= 0.9),
+            same_if(patient.starts >= 0.9),
             KNOWN_TYPE_NOTE,
             known=True,
         )
@@ -177,7 +171,7 @@ def _compare_existence_claims(games: list[SolvedGame]) -> Iterator[Claim]:
                 f"its update has a solution, delta = {game.delta:g}",
                 "at every belief",
                 f"residual {game.residual:.2g} at ({beliefs})",
-                _claim_status(game.residual <= 1e-6),
+                same_if(game.residual <= 1e-6),
                 POOLING_NOTE,
                 known=True,
             )
@@ -192,7 +186,3 @@ def _one_stage_contribution() -> np.ndarray[tuple[int, ...], np.dtype[np.float64
     mixed = 0.8 / np.where(own_belief < 0.2, 1.0 - own_belief, 1.0)
     waits = (other_belief < 0.2) & (own_belief > other_belief)
     return np.where(waits, 0.0, np.where((own_belief == other_belief) & (own_belief < 0.2), mixed, 1.0))
-
-
-def _claim_status(holds: bool) -> Verdict:
-    return "same" if holds else "differs"

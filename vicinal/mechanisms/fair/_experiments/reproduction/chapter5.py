@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from vicinal._results.record.measurements.parquet import RecordError
 from vicinal._results.record.run_files import directory
-from vicinal._show.figures.canvas import PlotUnavailable
 from vicinal.errors import UserError
+from vicinal.mechanisms._reproductions import draw_or_warn
 from vicinal.mechanisms.fair._experiments.reproduction import data_points, figures
 from vicinal.mechanisms.fair._experiments.reproduction.claims import compare_with_thesis
 
@@ -49,8 +49,4 @@ class Chapter5:
             raise RecordError(
                 f"{where / POINTS_FILE}: {error!r}; expected a file written by vicinal reproduce"
             ) from error
-        try:
-            return claims, figures.plot_figures_16_to_18(points, margins, where)
-        except PlotUnavailable as error:
-            warn(str(error))
-            return claims, []
+        return claims, draw_or_warn(lambda: figures.plot_figures_16_to_18(points, margins, where), warn)

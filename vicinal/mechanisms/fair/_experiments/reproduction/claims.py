@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms._reproductions import same_if
 from vicinal.mechanisms.fair._evaluation.inequality import (
     coefficient_of_variation,
     gini_index,
@@ -56,7 +57,7 @@ def compare_published_number(where: str, claim: str, published: str, ours: float
     unit = 10.0**-digits
     same = abs(ours - float(published.rstrip(" %"))) < unit
     text = f"{ours:.{digits + 2}f}" + (" %" if published.endswith("%") else "")
-    return Claim(where, claim, published, text, "same" if same else "differs", note or TRUNCATION_NOTE)
+    return Claim(where, claim, published, text, same_if(same), note or TRUNCATION_NOTE)
 
 
 def _compare_table_2(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
@@ -101,9 +102,7 @@ def _compare_figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
         first, last = curve[0][1], curve[-1][1]
         falls = all(b <= a + 1e-12 for (_, a), (_, b) in itertools.pairwise(curve))
         text = f"{first:.2f} to {last:.3f}"
-        yield Claim(
-            "Fig. 16", f"Gini falls with eps, m = {high}", "falls", text, "same" if falls else "differs"
-        )
+        yield Claim("Fig. 16", f"Gini falls with eps, m = {high}", "falls", text, same_if(falls))
 
 
 def _compare_figure_17(margins: Sequence[IncentiveMarginPoint]) -> Iterator[Claim]:
@@ -140,7 +139,7 @@ def _compare_figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
     spread = [sample_standard_deviation(grid[eps].share_values()) for eps in sorted(grid)]
     falls = all(b <= a + 1e-12 for a, b in itertools.pairwise(spread))
     text = f"{spread[0]:.2f} to {spread[-1]:.2f}"
-    yield Claim("Fig. 18", "sigma falls with eps", "falls", text, "same" if falls else "differs")
+    yield Claim("Fig. 18", "sigma falls with eps", "falls", text, same_if(falls))
 
 
 def _compare_tax_deviations() -> Iterator[Claim]:

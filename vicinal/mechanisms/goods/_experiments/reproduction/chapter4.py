@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from vicinal._caller.request.load_scenario import parse_seed_range
 from vicinal._results.record.measurements.parquet import RecordError
 from vicinal._results.record.run_files import directory
-from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.mechanisms._reproductions import draw_or_warn
 from vicinal.mechanisms.goods._experiments.reproduction import figures, over_broker
 from vicinal.mechanisms.goods._experiments.reproduction.cases import (
     MAX_ROUNDS,
@@ -56,48 +56,25 @@ class Chapter4:
             _run_broker_case(wish.out, wish.told)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Compare the saved convergence curves with the thesis' claims. Return the result of each
-        comparison and the paths of the figures.
+        """Compare the saved convergence curves, which may be incomplete, with the thesis' claims. Return the
+        result of each comparison and the paths of the figures.
         """
-        return compare_and_plot(where, warn)
-
-
-def compare_and_plot(where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-    """Compare the curves in a directory with the published values, and draw the figures.
-
-    Args:
-        where: the output directory of a reproduction, which may be incomplete.
-        warn: called if figures cannot be drawn. The verdicts are still returned.
-
-    Raises:
-        RecordError, OSError: if a file cannot be read or written.
-    """
-    curves = [load_curve(path) for path in sorted(where.glob("*.parquet"))]
-    try:
-        agreed = [
-            AgreedParameters(**row)
-            for row in json.loads((where / AGREED_PARAMETERS_FILE).read_text(encoding="utf-8"))
-        ]
-    except (ValueError, TypeError) as error:
-        raise RecordError(f"{where / AGREED_PARAMETERS_FILE}: {error}") from error
-    in_lockstep = {curve.case: curve for curve in curves if curve.over == "lockstep"}
-    pair = next(
-        ((c, in_lockstep[c.case]) for c in curves if c.over == "broker" and c.case in in_lockstep), None
-    )
-    claims = (
-        check_thesis_claims(in_lockstep.values(), agreed)
-        if pair is None
-        else [check_broker_matches_lockstep(*pair)]
-    )
-    try:
-        if pair is None:
-            first = min((case.seed for case in in_lockstep), default=0)
-            return claims, figures.plot_all_figures(in_lockstep, first, where)
-        figures.plot_broker_comparison(*pair, where / "figure-15-over-broker.png")
-        return claims, [where / "figure-15-over-broker.png"]
-    except PlotUnavailable as error:
-        warn(str(error))
-        return claims, []
+        curves = [load_curve(path) for path in sorted(where.glob("*.parquet"))]
+        try:
+            agreed = [
+                AgreedParameters(**row)
+                for row in json.loads((where / AGREED_PARAMETERS_FILE).read_text(encoding="utf-8"))
+            ]
+        except (ValueError, TypeError) as error:
+            raise RecordError(f"{where / AGREED_PARAMETERS_FILE}: {error}") from error
+        in_lockstep = {curve.case: curve for curve in curves if curve.over == "lockstep"}
+        if broker := next((c for c in curves if c.over == "broker" and c.case in in_lockstep), None):
+            pair, path = (broker, in_lockstep[broker.case]), where / "figure-15-over-broker.png"
+            claim = check_broker_matches_lockstep(*pair)
+            return [claim], draw_or_warn(lambda: [figures.plot_broker_comparison(*pair, path)], warn)
+        claims = check_thesis_claims(in_lockstep.values(), agreed)
+        first = min((case.seed for case in in_lockstep), default=0)
+        return claims, draw_or_warn(lambda: figures.plot_all_figures(in_lockstep, first, where), warn)
 
 
 def save_agreed_parameters(out: Path, graphs: list[GoodsCase]) -> None:

@@ -142,7 +142,7 @@ def plot_figure(figure: ThesisFigure, curves: Sequence[ConvergenceCurve], path: 
             _label_curve(axes, curve, figure.series, below=curve is fastest and len(curves) > 2)
 
 
-def plot_broker_comparison(broker: ConvergenceCurve, lockstep: ConvergenceCurve, path: Path) -> None:
+def plot_broker_comparison(broker: ConvergenceCurve, lockstep: ConvergenceCurve, path: Path) -> Path:
     """Draw one curve of Figure 15 twice: the broker run as dots and the lockstep run as a line.
 
     Raises:
@@ -167,6 +167,7 @@ def plot_broker_comparison(broker: ConvergenceCurve, lockstep: ConvergenceCurve,
             ("— the same agents in lockstep", (26, -4), _GREY),
         ):
             axes.annotate(text, xy, xytext=shift, textcoords="offset points", color=text_colour, va="center")
+    return path
 
 
 def _ordinal(count: int) -> str:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from vicinal._results.record.measurements.parquet import RecordError
 from vicinal._results.record.run_files import directory
-from vicinal._show.figures.canvas import PlotUnavailable
 from vicinal.errors import UserError
+from vicinal.mechanisms._reproductions import draw_or_warn
 from vicinal.mechanisms.proportional._experiments.reproduction import figures
 from vicinal.mechanisms.proportional._experiments.reproduction.cases import generate_market_cases
 from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun, run_market_case
@@ -54,8 +54,4 @@ class MarketReproduction:
             runs = [MarketRun(**row) for row in json.loads((where / RUNS_FILE).read_text("utf-8"))]
         except (ValueError, TypeError) as error:
             raise RecordError(f"{where / RUNS_FILE}: {error}") from error
-        try:
-            return evaluate_claims(runs), figures.plot_all_figures(runs, where)
-        except PlotUnavailable as error:
-            warn(str(error))
-            return evaluate_claims(runs), []
+        return evaluate_claims(runs), draw_or_warn(lambda: figures.plot_all_figures(runs, where), warn)

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal.interface.reproduction import Claim, Verdict
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms._reproductions import same_if
 from vicinal.mechanisms.proportional._experiments.reproduction.cases import (
     PUBLISHED_MONOPSONY_RATIO,
     REFERENCE_ROUNDS,
@@ -25,10 +26,6 @@ MONOPSONY_NOTE = (
 )
 THEOREM_6_NOTE = "not reproduced: the paper leaves the class of mechanisms to its full version"
 SMOOTH_FAMILY_NOTE = "the price is raised to the power c, with quadratic costs; the paper has no such family"
-
-
-def _verdict(same: bool) -> Verdict:
-    return "same" if same else "differs"
 
 
 def evaluate_claims(runs: Sequence[MarketRun]) -> list[Claim]:
@@ -74,11 +71,11 @@ def _competition_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
             least, q = extrapolate_ratio(ratios_by_suppliers[r]), max(ratios_by_suppliers[r])
             ours = f"{least:.6f}, R = {r} ({ratios_by_suppliers[r][q]:.6f} at Q = {q:g})"
             same = abs(least - value) <= tolerance
-            yield Claim(source, "worst ratio", printed, ours, _verdict(same))
+            yield Claim(source, "worst ratio", printed, ours, same_if(same))
     if len(ratios_by_suppliers) > 1:
         limits = [extrapolate_ratio(ratios) for ratios in ratios_by_suppliers.values()]
         ours = " < ".join(f"{x:.4f}" for x in limits)
-        verdict = _verdict(limits == sorted(limits))
+        verdict = same_if(limits == sorted(limits))
         yield Claim("Section 3", "more suppliers waste less", "rises with R", ours, verdict)
         falling = all(
             list(ratios.values()) == sorted(ratios.values(), reverse=True)
@@ -89,7 +86,7 @@ def _competition_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
             if 2 in ratios_by_suppliers
             else "falls"
         )
-        yield Claim("", "more consumers waste more", "falls with Q", ours, _verdict(falling))
+        yield Claim("", "more consumers waste more", "falls with Q", ours, same_if(falling))
 
 
 def _monopsony_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
@@ -102,27 +99,27 @@ def _monopsony_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     ours = f"{least.ratio:.6f}, R = {least.suppliers}"
     same = least.ratio >= PUBLISHED_MONOPSONY_RATIO - 5e-5
     note = "" if same else MONOPSONY_NOTE
-    yield Claim(*published, ours, _verdict(same), note, known=not same)
+    yield Claim(*published, ours, same_if(same), note, known=not same)
 
 
 def _cost_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     if len(monomial := welfare_ratios_of_experiment(runs, "monomial")) > 1:
         scaled = [d * d * ratio for d, ratio in sorted(monomial.items())]
         ours = ", ".join(f"{ratio:.3f}" for ratio in monomial.values())
-        verdict = _verdict(scaled == sorted(scaled))
+        verdict = same_if(scaled == sorted(scaled))
         statement = f"costs s^(1+1/d), d = {min(monomial):g} to {max(monomial):g}"
         yield Claim("Corollary 4", statement, "Ω(1/d²)", ours, verdict, "d² times the ratio rises with d")
     if linear := welfare_ratios_of_experiment(runs, "linear"):
         ours = ", ".join(f"{ratio:.3f}" for ratio in linear.values())
         near = all(abs(ratio - (1.0 - slope)) < 0.01 for slope, ratio in linear.items())
         note = f"slopes {', '.join(f'{slope:g}' for slope in linear)}: the ratio is 1 minus the slope"
-        yield Claim("Section 3", "linear costs", "0", f"{ours} → 0", _verdict(near), note)
+        yield Claim("Section 3", "linear costs", "0", f"{ours} → 0", same_if(near), note)
 
 
 def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     for run in runs:
         if run.family == "price takers":
-            verdict = _verdict(abs(run.ratio - 1.0) < 1e-9)
+            verdict = same_if(abs(run.ratio - 1.0) < 1e-9)
             yield Claim("Theorem 1", "price takers reach the optimum", "1", f"{run.ratio:.9f}", verdict)
     prices: dict[str, list[float]] = {}
     for run in runs:
@@ -131,14 +128,14 @@ def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     if repeated_prices := [market_prices for market_prices in prices.values() if len(market_prices) > 1]:
         spread = max(max(market_prices) / min(market_prices) - 1.0 for market_prices in repeated_prices)
         ours = f"{len(repeated_prices)} markets, prices within {spread:.0e}"
-        verdict = _verdict(spread < 1e-8)
+        verdict = same_if(spread < 1e-8)
         yield Claim("Theorem 2", "one equilibrium, whatever the dynamics", "unique", ours, verdict)
     if len(smooth := welfare_ratios_of_experiment(runs, "smooth")) > 1:
         ours = ", ".join(f"{ratio:.3f}" for ratio in smooth.values())
         best = max(smooth, key=lambda c: smooth[c]) == 1.0
         statement = f"proportional is best, c = {min(smooth):g} to {max(smooth):g}"
         yield Claim(
-            "Other prices", statement, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE, own_reference=True
+            "Other prices", statement, "c = 1", ours, same_if(best), SMOOTH_FAMILY_NOTE, own_reference=True
         )
     yield Claim("Theorem 6", "proportional is best in its class", "yes", "", "open", THEOREM_6_NOTE)
 
@@ -159,4 +156,4 @@ def _round_count_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
         expected = ", ".join(map(str, targets.values()))
         ours = ", ".join(str(run.reached) for run in runs_by_market.values())
         note = f"simulated without agents; markets: {'; '.join(REFERENCE_ROUNDS)}"
-        yield Claim("Rounds", dynamics, expected, ours, _verdict(near), note, own_reference=True)
+        yield Claim("Rounds", dynamics, expected, ours, same_if(near), note, own_reference=True)

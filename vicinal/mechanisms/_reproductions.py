@@ -1,0 +1,21 @@
+"""What the reproductions of all papers share."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+from vicinal._show.figures.canvas import PlotUnavailable
+from vicinal.interface.reproduction import Verdict
+
+
+def same_if(holds: bool) -> Verdict:
+    """Return the verdict on a claim that the recorded runs decide."""
+    return "same" if holds else "differs"
+
+
+def draw_or_warn(draw: Callable[[], list[Path]], warn: Callable[[str], None]) -> list[Path]:
+    """Draw figures and return their files. Without matplotlib, call ``warn`` and return no files."""
+    try:
+        return draw()
+    except PlotUnavailable as error:
+        warn(str(error))
+        return []
