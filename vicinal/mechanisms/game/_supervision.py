@@ -10,14 +10,15 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface import learning
 from vicinal.mechanisms.game._stalls import mark_if_stalled, sufficient_rounds
+from vicinal.mechanisms.game.play import Answering, LocalGame, PlayResult, repeated_play
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol import together
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
-    from vicinal.mechanisms.game.play import PlayResult
-    from vicinal.node.protocol import Heard, Protocol, Say
+    from vicinal.node.protocol import AgentId, Heard, Protocol, Say
 
 # Stall detection divides the rounds of play into windows of equal length, and finds the largest residual in
 # each. Play has stalled if that residual exceeds this fraction of its value in the previous window.
@@ -25,13 +26,17 @@ STALLED_RESIDUAL_RATIO = 0.999
 
 
 def play_with_stopping_rule(
-    play: Callable[[int | None, Any], Protocol],
+    agent: AgentId,
+    game: LocalGame,
     stopping: Callable[[Any], Protocol],
     rules: GoodsRules,
     size: tuple[int, int],
     bound: float,
     setup: tuple[Any, ...],
     resume: Any,
+    answering: Answering | None,
+    *,
+    measure: bool = True,
 ) -> Generator[Say, Heard, PlayResult]:
     """Run ``repeated_play`` concurrently with the protocol that decides when to stop, and return the
     result of play.
@@ -40,14 +45,25 @@ def play_with_stopping_rule(
     largest residual. If it has not fallen, all of them stop in the next round.
 
     Args:
-        play: makes ``repeated_play`` from a round limit and a snapshot.
+        agent: the id of the agent that plays.
+        game: its contract and its convergence test.
         stopping: makes the stopping rule from a snapshot.
         rules: the public rules.
         size: the number of agents and the diameter.
         bound: the contraction bound. Below 1 it limits the rounds; see ``sufficient_rounds``.
         setup: the result of the set-up. Snapshots are this tuple with one more element.
         resume: the last element of a snapshot, or None.
+        answering: a deviating strategy, or None to play best responses.
+        measure: as for ``repeated_play``.
     """
+
+    def play(max_rounds: int | None, state: Any) -> Protocol:
+        dynamics = learning.build(rules["learning"], agent)
+        answer = None if answering is None else answering(game.contract)
+        return repeated_play(
+            game.contract, dynamics, game.rest, max_rounds, game.facts, state, measure=measure, answer=answer
+        )
+
     agents, diameter = size
     window = max(1000, 20 * agents * diameter) if rules.get("detect_stall") else 0
     peak, previous = 0.0, math.inf

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
-from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._evaluation.optimum import solve_optimum
 from vicinal.mechanisms.network._evaluation.outcome_measures import safe_eta_limit
 from vicinal.topologies import load_scenario
 
@@ -35,6 +35,5 @@ def safe_eta(scenario: str | Path) -> float:
             f'{scenario}: mechanism.name is "{name}", but the limit is proved only for "unicast"'
         )
     contracts = build_game_contracts(loaded.game())
-    valuations = {agent: contract.valuation for agent, contract in contracts.items()}
-    optimum = solve_welfare_program(build_welfare_program(contracts), valuations)
+    optimum = solve_optimum(contracts)
     return safe_eta_limit(cast("dict[str, UnicastContract]", contracts), optimum)

@@ -10,7 +10,6 @@ from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.spelling import format_count
-from vicinal.interface import learning
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game._supervision import play_with_stopping_rule
 from vicinal.mechanisms.game.outcome import (
@@ -20,7 +19,7 @@ from vicinal.mechanisms.game.outcome import (
     build_allocation_result,
     count_goods,
 )
-from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play, threshold
+from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, threshold
 from vicinal.mechanisms.goods._protocol.parameters import (
     ContractionCertificate,
     agree_on_parameters,
@@ -131,21 +130,15 @@ def allocate(
         return (yield from search_price(participant, answering))
     game = game_of(part, utility, setup)
     play = play_with_stopping_rule(
-        lambda max_rounds, resume: repeated_play(
-            game.contract,
-            learning.build(rules["learning"], part.agent),
-            game.rest,
-            max_rounds,
-            game.facts,
-            resume,
-            answer=None if answering is None else answering(game.contract),
-        ),
+        part.agent,
+        game,
         lambda resume: counters(setup.routes.diameter, resume),
         rules,
         (len(setup.routes.agents), setup.routes.diameter),
         setup.certificate.bound,
         setup.pack(),
         inner,
+        answering,
     )
     # Forward the inner generator's messages in an explicit loop instead of using `yield from`. This function
     # must yield them itself, because a crash-recovery snapshot is valid only if the outermost generator

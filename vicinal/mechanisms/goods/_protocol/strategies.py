@@ -18,24 +18,17 @@ from vicinal.mechanisms.goods._protocol.scales import share_bounds
 if TYPE_CHECKING:
     from vicinal.interface.contract import Outcome
     from vicinal.interface.strategies.strategy import Strategy
-    from vicinal.mechanisms.game.play import Answer, Answering
+    from vicinal.mechanisms.game.play import Answer
     from vicinal.mechanisms.goods._protocol.contract import GoodsContract
     from vicinal.mechanisms.goods._protocol.price_search.participant import SearchParticipant
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
-def adapt_deviating_strategy(agent: AgentId, strategy: Strategy) -> Answering:
-    """Adapt a deviating strategy so that an agent follows it instead of playing best responses.
-
-    Pass the result as the ``answering`` argument of the protocol ``allocate`` or ``run_summary_agent``.
-    """
-    return _StrategyAdapter(agent, strategy)
-
-
-class _StrategyAdapter(HonestSearchBehaviour):
+class StrategyAdapter(HonestSearchBehaviour):
     """An adapter that makes an agent follow a deviating strategy. It works both when agents play best
-    responses and when they search for the clearing prices.
+    responses and when they search for the clearing prices. Pass it as the ``answering`` argument of the
+    protocol ``allocate`` or ``run_summary_agent``.
     """
 
     def __init__(self, agent: AgentId, strategy: Strategy) -> None:
@@ -83,7 +76,7 @@ def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
     """
     from vicinal.mechanisms.goods._protocol.agent import allocate
 
-    return allocate(part, resume, adapt_deviating_strategy(part.agent, strategy))
+    return allocate(part, resume, StrategyAdapter(part.agent, strategy))
 
 
 def is_public_good(contract: GoodsContract) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.goods._protocol.strategies import adapt_deviating_strategy
+from vicinal.mechanisms.goods._protocol.strategies import StrategyAdapter
 from vicinal.mechanisms.summary._protocol.agent import run_summary_agent
 
 if TYPE_CHECKING:
@@ -14,4 +14,4 @@ if TYPE_CHECKING:
 
 def deviating_protocol(part: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy) -> Protocol:
     """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
-    return run_summary_agent(part, resume, adapt_deviating_strategy(part.agent, strategy))
+    return run_summary_agent(part, resume, StrategyAdapter(part.agent, strategy))

@@ -1,8 +1,8 @@
-"""The outcome of one iteration of a network mechanism, and its formats for telemetry and snapshots."""
+"""The outcome of one iteration of a network mechanism, and its format in snapshots."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, AllocationAndTax
@@ -37,43 +37,6 @@ class CompletedStep:
     proved: float = 0.0
 
 
-def with_duality_gap(played: CompletedStep, gap: float, proved: float) -> CompletedStep:
-    """Return a copy of an iteration's outcome that records its duality gap and whether it was proved
-    accurate.
-    """
-    return replace(played, gap=gap, proved=proved)
-
-
-def iteration_telemetry(
-    last: CompletedStep | None,
-    in_use: float,
-    residual: float,
-    step: int,
-    depth: int,
-    agents: int,
-    diameter: int,
-) -> dict[str, float]:
-    """Return the telemetry values to record at the start of an iteration. The first iteration records the
-    size of the network; later ones record the allocation, tax and prices of the previous iteration.
-    """
-    if last is None:
-        return {"N": float(agents), "diameter": float(diameter), "depth": float(depth), "in_use": in_use}
-    rows = {
-        "step": float(step - 1),
-        "allocation": last.share.allocation,
-        "in_use": in_use,
-        "tax": last.share.tax,
-        "demand": last.demand,
-        "price": last.claim.price,
-        "factor": last.factor,
-        "gap_part": last.part,
-        "residual": residual,
-    }
-    for name, quote in last.quotes.items():
-        rows.update({f"quote.{name}.{k}": v for k, v in enumerate(quote)})
-    return rows
-
-
 def pack_step(played: CompletedStep | None) -> tuple[object, ...] | None:
     """Return an iteration's outcome as plain values for a snapshot."""
     if played is None:
@@ -92,21 +55,10 @@ def pack_step(played: CompletedStep | None) -> tuple[object, ...] | None:
     )
 
 
-def unpack_snapshot(contract: NetworkContract, resume: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Decode a snapshot so that an agent can resume. The outcomes of the last two iterations become
-    ``CompletedStep`` objects; the other values are unchanged.
-
-    Args:
-        contract: the contract whose valuation the agent uses in its accuracy proofs.
-        resume: the snapshot.
-    """
-    *plain, last, before = resume
-
-    def unpack_step(values: tuple[Any, ...] | None) -> CompletedStep | None:
-        if values is None:
-            return None
-        share, demand, quotes, factor, (price, ideal, x), *rest = values
-        claim = GapContribution(contract.valuation, price, ideal, contract.highest, x, contract.corners)
-        return CompletedStep(AllocationAndTax(*share), demand, dict(quotes), factor, claim, *rest)
-
-    return (*plain, unpack_step(last), unpack_step(before))
+def unpack_step(contract: NetworkContract, values: tuple[Any, ...] | None) -> CompletedStep | None:
+    """Invert ``pack_step``. The agent uses the valuation of ``contract`` in its accuracy proofs."""
+    if values is None:
+        return None
+    share, demand, quotes, factor, (price, ideal, x), *rest = values
+    claim = GapContribution(contract.valuation, price, ideal, contract.highest, x, contract.corners)
+    return CompletedStep(AllocationAndTax(*share), demand, dict(quotes), factor, claim, *rest)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network._protocol.agent.completed_step import with_duality_gap
 from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
 from vicinal.mechanisms.network._protocol.prices.constraint_price import EXCESS_DEMAND_NOISE
 
@@ -128,7 +128,7 @@ class ProgressMonitor:
         if not verdict and self._needs_proof and self._is_limited_by_rounding(step):
             verdict = UNPROVABLE
         are_taxes_refunded = step.unsettled <= MAX_UNREFUNDED_FRACTION
-        return with_duality_gap(step, self.gap, verdict if are_taxes_refunded else 0.0)
+        return replace(step, gap=self.gap, proved=verdict if are_taxes_refunded else 0.0)
 
     def _is_accurate(self, step: CompletedStep, largest_allocation: float) -> bool:
         if not self._needs_proof:
