@@ -23,7 +23,6 @@ class Problem(Protocol):
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
         """Return the allocation's constraint violation relative to its size; 0 if it is feasible."""
-        ...
 
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
@@ -32,13 +31,11 @@ class Problem(Protocol):
 
         An infeasible allocation is compared with the best one of the same total; see also ``infeasibility``.
         """
-        ...
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
         """Return the amount of each good that an agent gets if it opts out. ``agents`` is the number of
         agents.
         """
-        ...
 
 
 class Shares:

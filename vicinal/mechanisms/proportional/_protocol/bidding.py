@@ -95,15 +95,12 @@ class PlayerResponses(Protocol):
         """Return how much the player wants to trade at a price, allowing for its own influence on
         that price.
         """
-        ...
 
     def price_taking_amount(self, price: float) -> float:
         """Return how much the player wants to trade at a price that it takes as given."""
-        ...
 
     def best_bid(self, others: float) -> float | None:
         """Return the best response to the sum of the other players' bids."""
-        ...
 
 
 ResponsesFactory = Callable[["MarketPlayer"], PlayerResponses]

@@ -63,7 +63,6 @@ class LinkPriceRule(Protocol):
             paid: (B/s)^power, the price implied by the bids; 0 if none is positive.
             wanted: the demands of all bidders.
         """
-        ...
 
 
 class MultiplicativePriceRule:

@@ -94,7 +94,6 @@ class LinkReport(Protocol):
 
     def pack(self) -> tuple[object, ...]:
         """Return the fields as plain values for a message."""
-        ...
 
 
 T = TypeVar("T", bound=LinkReport)
