@@ -84,6 +84,16 @@ def test_the_line_names_the_failed_checks_and_is_no_notice_of_the_run(caplog, gr
     assert not any("the run failed" in path.read_text() for path in Path(result.run_dir).glob("*.json"))
 
 
+def test_the_lines_of_a_verdict_stay_apart(caplog):
+    async def beat(node):
+        while True:
+            node.broadcast("alive")
+            await asyncio.sleep(10)
+
+    cause, waiting = vicinal.run(PAIR, beat, virtual=True).verdict.splitlines()
+    assert list_lines(caplog) == [f"the run failed its checks: {cause}; {waiting}"]
+
+
 def test_the_coroutine_gives_the_line_too(caplog):
     asyncio.run(vicinal.run_async(PAIR, return_one, expected=2, lockstep=True))
     assert len(list_lines(caplog)) == 1

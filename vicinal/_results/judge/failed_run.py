@@ -19,7 +19,7 @@ def log_failed_run(loaded: LoadedScenario, result: Result) -> None:
     """
     if result.passed:
         return
-    reason = " ".join(result.verdict.split())
+    reason = "; ".join(line.strip() for line in result.verdict.splitlines())
     # The verdict on a wrong answer or an infeasible problem gives the cause in place of the checks' names.
     unnamed = ", ".join(check.name for check in result._broken if check.name not in reason)
     lead = f"the run failed its checks ({unnamed})" if unnamed else "the run failed its checks"
