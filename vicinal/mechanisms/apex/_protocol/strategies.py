@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.interface.strategies.strategy import Strategy, require_positive_size
+from vicinal.interface.strategies.strategy import Strategy, require_fraction_size, require_positive_size
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 
 if TYPE_CHECKING:
@@ -65,9 +65,7 @@ class Reverse(ApexStrategy):
     sizes: ClassVar[tuple[float, ...]] = (0.0, 0.1, 0.25, 0.5, 1.0)
 
     def __init__(self, size: float, seed: int = 0) -> None:
-        if not 0.0 <= size <= 1.0:
-            raise ValueError(f"size {size:g}: expected a number from 0 to 1")
-        super().__init__(size, seed)
+        super().__init__(require_fraction_size(size), seed)
 
     def report(self, row: FixedPointRow) -> FixedPointRow:
         """Move each utility u towards its opposite, 1 - u, by the fraction ``size``."""

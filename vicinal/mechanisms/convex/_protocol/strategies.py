@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from vicinal.interface.strategies import Strategy
+from vicinal.interface.strategies.strategy import Strategy, require_positive_size
 
 
 class OverstateCosts(Strategy):
@@ -12,9 +12,7 @@ class OverstateCosts(Strategy):
     sizes = (0.8, 0.9, 1.0, 1.05, 1.1, 1.2, 1.5)
 
     def __init__(self, size: float, seed: int = 0) -> None:
-        if not size > 0.0:
-            raise ValueError(f"size {size:g}: expected a number > 0")
-        super().__init__(size, seed)
+        super().__init__(require_positive_size(size), seed)
 
 
 def claimed_cost_factor(strategy: Strategy | None) -> float:
