@@ -18,7 +18,6 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.result_keys import JUDGED_ESTIMATES
 from vicinal._results.judge.units import read_declared_units
 from vicinal.interface._declarations.overrides import is_outdated
-from vicinal.interface._run_data.agent_dict import AgentDict
 from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, OutcomeTable
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
@@ -32,8 +31,8 @@ if TYPE_CHECKING:
 UNMATCHED = "(unmatched)"
 
 
-class NodeKeyedDict(AgentDict):
-    """A dict keyed by agent id that also accepts the agent's node in the user's graph as a key."""
+class NodeKeyedDict(dict[str, Any]):
+    """A dict keyed by agent id. Indexing, ``get`` and ``in`` also accept an agent's node, as 0 for "0"."""
 
     def __init__(self, values: Any = (), ids: Mapping[Any, str] | None = None) -> None:
         super().__init__(values)
@@ -41,6 +40,21 @@ class NodeKeyedDict(AgentDict):
 
     def _find_id(self, node: Any) -> str | None:
         return self._ids.get(node) or self._ids.get(str(node))
+
+    def __missing__(self, node: Any) -> Any:
+        if node not in self:
+            raise KeyError(node)
+        return self[str(self._find_id(node))]
+
+    def __contains__(self, key: object) -> bool:
+        return super().__contains__(key) or super().__contains__(self._find_id(key))
+
+    def get(self, key: Any, default: Any = None, /) -> Any:
+        """Return the value of an id or a node, or else ``default``."""
+        try:
+            return self[key]
+        except KeyError:
+            return default
 
     def __deepcopy__(self, memo: dict[int, object]) -> NodeKeyedDict:
         return NodeKeyedDict(to_plain_data(dict(self)), self._ids)
