@@ -216,6 +216,23 @@ def test_a_game_names_nodes_also_in_the_order_of_its_players(listed, order, argu
     assert played == {10: "left", 2: "right"}
 
 
+@pytest.mark.parametrize("argument", ["environment", "utilities"])
+def test_a_player_whose_name_is_no_id_keeps_its_place(argument):
+    player = {"types": ["t"], "prior": [1], "actions": ["left", "right"], "rewards": [[[[0.5, 1], [0, 0.5]]]]}
+
+    def play(*listed):
+        players, game = dict.fromkeys(listed, player), {"kind": "typed-game", "stages": 1}
+        given = {"environment": game, "utilities": players}
+        if argument == "environment":
+            given = {"environment": {**game, "players": players}}
+        result = vicinal.run([listed], "dynamic-game", **given, lockstep=True)
+        return {row["agent"]: row["action"] for row in result.equilibrium if row["probability"] == 1}
+
+    assert play("Acme Ltd", "Zed") == {"Acme Ltd": "left", "Zed": "right"}
+    with pytest.raises(vicinal.ScenarioError, match=r'order: missing.*\["zoe", "anna"\] as they are listed'):
+        play("zoë", "anna")
+
+
 @pytest.mark.parametrize("key", ["agent", "function", "links", "faults", "duration"])
 @pytest.mark.parametrize("is_whole", [False, True])
 def test_a_mechanism_that_an_override_names_keeps_its_own_keys(key, is_whole):
