@@ -220,6 +220,7 @@ def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(t
 
 
 SCORES = "Name,Tea,Gin,Ale\nA,5,1,0\nB,4,2,0\nC,0,2,3\nD,0,3,1\n"
+SMALL_SCORES = "Name,Tea,Gin,Ale\nA,0.02,0.05,0.01\nB,0.04,0.01,0.03\nC,0.01,0.02,0.06\n"
 
 
 @pytest.mark.parametrize(
@@ -227,6 +228,8 @@ SCORES = "Name,Tea,Gin,Ale\nA,5,1,0\nB,4,2,0\nC,0,2,3\nD,0,3,1\n"
     [
         (SCORES, "Points,9,8,4\n", "", "the sums"),
         (SCORES, "Moyenne,2.25,2,1\n", "", "the means"),
+        (SCORES, "Moyenne,2.3,2,1\n", "", "the means"),
+        (SMALL_SCORES, "Moyenne,0.023,0.02667,0.03333333333\n", "", "the means"),
         ("Name,Mon,Tue\nAda,1,0\nBen,0,1\n", "Suma Rao,1,1\n", "--cells scores", "the sums"),
         (",Mon,Tue\nAda,2,1\nBen,0,2\n", "Cem,1,1\n", "--cells 2=1,1=0.5", "counts"),
         ("Name,Mon,Tue\nAda,3,1\nBen,1,4\n\n", "Anna van Dijk,,\n", "", "a footnote"),
@@ -238,6 +241,10 @@ def test_a_last_row_that_can_be_a_voter_or_none_must_go_or_move_up(above, last, 
         read(tmp_path, above + last, options)
     moved = above.replace("\n", f"\n{last}", 1)
     assert len(read(tmp_path, moved, options)[0]) == len(read(tmp_path, above, options)[0]) + 1
+
+
+def test_small_scores_are_not_taken_for_means(tmp_path):
+    assert list(read(tmp_path, SMALL_SCORES + "D,0.05,0.03,0.02\n")[0]) == [*"ABCD"]
 
 
 def test_a_last_voter_called_suma_is_not_left_out(tmp_path):
