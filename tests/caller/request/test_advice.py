@@ -247,6 +247,14 @@ def test_a_failed_certificate_keeps_the_rule_of_the_vote():
     assert vote(150).passed
 
 
+def test_a_vote_that_is_cut_short_names_only_that_limit():
+    environment = {"alternatives": list("xyz"), "scores": {i: [i % 3, (i + 1) % 3, 0.5] for i in range(5)}}
+    cut = {"stopping.max_rounds": 10}
+    verdict = run(nx.cycle_graph(5), "apex-voting", environment=environment, overrides=cut).verdict
+    assert verdict.startswith("certificate")
+    assert ("stopping.max_rounds" in verdict, "mechanism.rounds" in verdict) == (True, False)
+
+
 def test_a_capacity_beside_the_cost_lifts_the_default():
     def trade(**capacity):
         supplier = {"cost": lambda s: s**2 / 2, **capacity}
