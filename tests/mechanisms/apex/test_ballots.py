@@ -114,10 +114,12 @@ def test_voters_are_assigned_to_agents_and_sampled_if_too_many(tmp_path):
 
 
 def test_rows_that_may_be_ranks_are_scores_only_if_the_scenario_says_so(tmp_path):
-    (tmp_path / "t.csv").write_text("x,y\n1,2\n2,1\n1,2\n")
-    with pytest.raises(ScenarioError, match=r'ranks or scores; expected environment.columns = ."x", "y". if'):
+    header = "A swimming pool for the eastern half of town,A library beside the old railway station"
+    (tmp_path / "t.csv").write_text(f"{header}\n1,2\n2,1\n1,2\n")
+    with pytest.raises(ScenarioError, match=r"ranks or scores; expected environment\.columns") as refusal:
         scenario(tmp_path, "t.csv")
-    assert scenario(tmp_path, "t.csv", 'columns = ["x", "y"]').utilities["a00"]["scores"] == [1.0, 2.0]
+    advice = str(refusal.value).partition("expected environment.")[2].partition(" if they")[0]
+    assert scenario(tmp_path, "t.csv", advice).utilities["a00"]["scores"] == [1.0, 2.0]
 
 
 def test_table_rows_are_assigned_by_name_or_distributed(tmp_path):
