@@ -97,6 +97,12 @@ def log_buyer(weight, size, high):
     return vicinal.program(use, -np.array(weight) @ cvxpy.log(1 + use / size), [use >= 0, use <= high])
 
 
+def add_cones(problem, size):
+    """Add a buyer with cones, and a free plant. At the right price, the buyer takes all of its output."""
+    buyer = log_buyer([2 * problem.prices[0] * size], size, 10 * size)
+    return problem._replace(devices=problem.devices | {"zb": buyer, "za": plant(0, size)})
+
+
 def run(problem, search="newton", overrides=None, **options):
     *others, last = problem.devices
     return vicinal.run(
@@ -147,7 +153,7 @@ class TestTheSearch:
 
     @pytest.mark.extended(but=["0", "1", "6"])
     @pytest.mark.parametrize("seed", range(36))
-    def test_seeded_prices_that_pass_are_right(self, seed):
+    def test_seeded_prices_are_right(self, seed):
         rng = np.random.default_rng(seed)
         room, large = 10 ** rng.uniform(-3, 0), round(10 ** rng.uniform(2, 4))
         tied = tie(room / 10, large=large)
@@ -156,8 +162,7 @@ class TestTheSearch:
         result = run(problem, search)
         if problem is tied:  # any price up to the idle plant's cost is valid
             problem = tied._replace(prices=np.clip(list_prices(result), tied.prices, 60))
-        assert is_right(result, problem) or not result.passed
-        assert search == "admm" or (result.passed and is_right(result, problem))
+        assert (result.passed, is_right(result, problem)) == (True, True)
 
     @pytest.mark.extended(but=["0-0.001-line0", "0-0.001-line1"])
     @pytest.mark.parametrize("line", [{"agents": ["town"]}, {"agents": ["second", "peak", "town"]}])
@@ -195,20 +200,35 @@ class TestTheSearch:
         assert before.steps <= now.steps <= before.steps + 5
 
     def test_admm_with_cones_ends_at_the_noise_of_its_solvers(self):
-        # Without that end, it takes about 300 rounds.
-        weights, cable = np.array([[2.0, 5.0], [3.0, 4.0]]), np.array([4.0, 6.0])
+        # Without that end, it takes about 180 rounds.
+        weights, cable = np.array([[2.0, 4.0], [5.0, 3.0]]), np.array([4.0, 5.0])
         devices = {name: log_buyer(weight, 1, cable) for name, weight in zip("ab", weights, strict=True)}
         environment = {"periods": 2, "tariff": 0, "limits": {"cable": {"upper": cable.tolist()}}}
         result = run(Problem(devices, environment, []), "admm")
         assert result.passed
         assert list_prices(result) == pytest.approx(weights.sum(0) / (cable + 2), rel=1e-5)
-        assert result.rounds < 200
+        assert result.rounds < 160
 
+    @pytest.mark.extended("takes 400 steps")
     def test_admm_with_cones_goes_on_through_noise_while_its_prices_move(self):
-        problem = three_buses()
-        problem.devices.update(zb=log_buyer([20], 1, 10), za=plant(0, 1))
+        problem = add_cones(three_buses(0.0003), 20)
         result = run(problem, "admm")
         assert (result.passed, is_right(result, problem)) == (True, True)
+
+    @pytest.mark.extended(but=["line and cones"])
+    @pytest.mark.parametrize(
+        "problem",
+        [
+            add_cones(three_buses(0.0015), 0.9),
+            three_buses(0.005),
+            add_cones(merit_order(0.00025), 0.12),
+            barely_used_hour(0.0004),
+        ],
+        ids=["line and cones", "line", "plant and cones", "hour"],
+    )
+    def test_admm_follows_prices_that_drift_to_their_end(self, problem):
+        result = run(problem, "admm")
+        assert (result.passed, is_right(result, problem)) == (True, True), result.limit_prices
 
     def test_it_takes_at_most_eight_more_steps(self, monkeypatch):
         monkeypatch.setattr(price_search, "_must_settle", lambda task, state: False)

@@ -49,6 +49,8 @@ _MAX_SETTLING_STEPS = 400
 # With cones, the solvers' noise often keeps it from that accuracy. So it ends after so many noisy steps
 # whose prices are still those of the last optimal state. Without cones, further steps do improve the prices.
 _MAX_NOISY_STEPS = 3
+# Prices drift if their scaled move differs from that at the last tuning by less than this share.
+_DRIFT_SHARE = 0.1
 
 
 def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
@@ -111,6 +113,7 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
                 return
             tolerance = max(max(error, overload_weight * violation) / _REFINEMENT, _FINEST_ACCURACY)
             last_price, noisy_steps_left = state.price, _MAX_NOISY_STEPS
+            method.begin_settling()
         elif task.has_cones and method.is_noisy and _is_near(state, limits, last_price):
             noisy_steps_left -= 1
             if not noisy_steps_left:
@@ -188,13 +191,25 @@ class _AdmmState:
         # The unaccelerated iterate is kept in case the accelerated one increases the residual.
         self.fallback: tuple[Array, Array, float] | None = None
         self.next_tuning = float(_PENALTY_WAIT)
+        self.last_move: Array = np.zeros(task.limits.lower.shape)
+        self.is_settling = False
         self.first_penalty = scales.money / (mean_use * mean_use)
         self._set_penalty(self.first_penalty)
 
+    def begin_settling(self) -> None:
+        """Solve to rounding from now on. The usual noise would hide the room of a nearly full limit."""
+        if not self.is_settling:
+            self.is_settling = True
+            self._prepare_solver()
+
+    def _prepare_solver(self) -> None:
+        program = self.task.program
+        square = program.P + self.penalty * self.member.sum() * program.U.T @ program.U
+        self.minimise = prepare_quadratic_solver(program, square / self.scales.money, finest=self.is_settling)
+
     def _set_penalty(self, penalty: float) -> None:
-        program, self.penalty = self.task.program, penalty
-        square = program.P + penalty * self.member.sum() * program.U.T @ program.U
-        self.minimise = prepare_quadratic_solver(program, square / self.scales.money)
+        self.penalty = penalty
+        self._prepare_solver()
         # Anderson acceleration extrapolates from these past iterations. Each entry holds three things from
         # one iteration: the new ``self.state``, the residual and the new ``self.total``.
         self.history: list[Array] = []
@@ -293,12 +308,19 @@ class _AdmmState:
     def _tune_penalty(self, old: Array, moved: Array) -> bool:
         """Adjust the ADMM penalty to balance the relative primal and dual residuals. Return whether it
         changed.
+
+        Beside a nearly full limit or device, the prices drift: no schedule responds, and each step moves them
+        by the penalty times the little room. While they settle, a drift therefore raises the penalty until
+        they move by their own size between two tunings.
         """
         new = self._scaled_price()
         primal = (self.squares * (new - old) ** 2).sum()
         scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
         dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
         factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
+        change, self.last_move = new - old - self.last_move, new - old
+        if self.is_settling and (self.squares * change**2).sum() < _DRIFT_SHARE**2 * primal:
+            factor = max(factor, float(np.sqrt(scale / primal)) / _PENALTY_WAIT)
         # Allow the ADMM penalty to move many orders of magnitude from its initial value. This is needed
         # because the initial value is far too small if some agent has a large fixed load.
         if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e12:

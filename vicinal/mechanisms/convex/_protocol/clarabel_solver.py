@@ -93,13 +93,15 @@ def _read_solution(solution: Any) -> ClarabelResult:
     return ClarabelResult(np.array(solution.x), str(solution.status), np.array(solution.z))
 
 
-def prepare_quadratic_solver(program: ConvexProgram, square: Array) -> Callable[[Array], ClarabelResult]:
+def prepare_quadratic_solver(
+    program: ConvexProgram, square: Array, *, finest: bool = False
+) -> Callable[[Array], ClarabelResult]:
     """Return a solver for quadratic objectives under the program's constraints.
 
     The solver takes a linear cost vector q, and finds the z that minimises z' square z / 2 + q.z.
     """
     rows, right = np.vstack([program.A, program.G]), np.concatenate([program.b, program.h])
-    return prepare_conic_solver(np.triu(square), rows, right, list_cones(program))
+    return prepare_conic_solver(np.triu(square), rows, right, list_cones(program), finest=finest)
 
 
 def solve_best_response(program: ConvexProgram, price: Array) -> ClarabelResult:
