@@ -53,8 +53,7 @@ class ForkLauncher:
                     await self._observer.note_exit(message["host"], message["code"])
         finally:
             writer.close()
-            with contextlib.suppress(OSError):  # the server has reset the connection
-                await writer.wait_closed()
+            await writer.wait_closed()
 
     def dismiss_server(self) -> None:
         with contextlib.suppress(OSError):  # the server may already have exited

@@ -12,6 +12,7 @@ during them shows as no further restart. The agents of one run share a hash seed
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import os
 import sys
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     import subprocess
 
 _LINE_LIMIT = sys.maxsize  # a result may have any size
+_READ_BYTES = 1 << 16
 _POLL_SECONDS = 0.005
 
 ControlMessage = dict[str, Any]
@@ -82,8 +84,22 @@ async def wait_for_exit(process: subprocess.Popen[bytes]) -> int:
 
 
 async def open_streams(control: socket.socket) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Return the streams of a control connection."""
-    return await asyncio.open_connection(sock=control, limit=_LINE_LIMIT)
+    """Return the streams of a control connection. If it breaks, the reader gets what has arrived, and ends.
+
+    asyncio's own streams drop what is unread when a write fails, as one to a process that has just exited.
+    """
+    reader = asyncio.StreamReader(_LINE_LIMIT)
+
+    class ReadsToTheEnd(asyncio.StreamReaderProtocol):
+        def connection_lost(self, error: Exception | None) -> None:
+            with contextlib.suppress(OSError):  # nothing more has arrived
+                while error is not None and (rest := control.recv(_READ_BYTES)):
+                    reader.feed_data(rest)
+            super().connection_lost(None)
+
+    loop = asyncio.get_running_loop()
+    transport, protocol = await loop.create_connection(lambda: ReadsToTheEnd(reader), sock=control)
+    return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
 
 
 def encode_message(message: ControlMessage) -> bytes:
@@ -93,9 +109,6 @@ def encode_message(message: ControlMessage) -> bytes:
 
 async def read_messages(reader: asyncio.StreamReader) -> AsyncIterator[ControlMessage]:
     """Yield the control messages that arrive, until the connection ends."""
-    try:
-        while line := await reader.readline():
-            if line.endswith(b"\n"):  # a process that was killed may leave half a line
-                yield json.loads(line)
-    except ConnectionError:
-        pass  # treat a broken connection as end of file
+    while line := await reader.readline():
+        if line.endswith(b"\n"):  # a process that was killed may leave half a line
+            yield json.loads(line)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import secrets
 from collections.abc import Sequence
 
@@ -80,8 +79,7 @@ class SpawnLauncher:
         self._server_entrance.close()
         if self._writer is not None:
             self._writer.close()
-            with contextlib.suppress(OSError):  # the server has reset the connection
-                await self._writer.wait_closed()
+            await self._writer.wait_closed()
 
     def _send_orders(self) -> None:
         if self._writer is None or self._writer.is_closing():
