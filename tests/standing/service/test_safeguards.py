@@ -1,6 +1,10 @@
 """Test that operators and owners are told if prices have no cap, and that a new network is encrypted."""
 
+import asyncio
 import json
+import select
+import signal
+import socket
 
 import pytest
 
@@ -40,11 +44,35 @@ async def test_every_start_of_an_agent_names_what_is_missing(make_garage, caplog
 async def test_the_agents_of_a_new_network_start_only_with_keys(make_garage, capsys):
     garage = make_garage(options=())
     assert f"vicinal network set-keys '{garage.folder}' NAME=KEY" in capsys.readouterr().out
+    await garage.serve()
     with pytest.raises(vicinal.UserError, match=r"has no keys yet.*network key --state.*set-keys"):
         await garage.join("a")
     assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
-    await garage.serve()
     a, *_ = [await garage.join(member) for member in "abc"]
+    await a.feed.until(confirmed(members=3))
+
+
+@pytest.mark.broker
+async def test_an_agent_starts_although_the_broker_reloads_during_its_login(make_garage, monkeypatch):
+    garage = make_garage(options=())
+    await garage.serve()
+    assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    await garage.broker_log.until("reloaded")
+    loop, answers = asyncio.get_running_loop(), []
+    connect = loop.create_connection
+
+    async def connect_first_across_a_reload(create_protocol, host, port, **options):
+        monkeypatch.setattr(loop, "create_connection", connect)
+        with socket.create_connection((host, port)) as early:
+            early.setblocking(False)
+            while not answers:  # the broker may not yet have accepted the connection
+                garage.signal_broker(signal.SIGHUP)
+                answers.extend((await asyncio.to_thread(select.select, [early], [], [], 1))[0])
+            return await connect(create_protocol, sock=early.dup())
+
+    monkeypatch.setattr(loop, "create_connection", connect_first_across_a_reload)
+    a, *_ = [await garage.join(member) for member in "abc"]
+    assert answers
     await a.feed.until(confirmed(members=3))
 
 

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 # Seconds before a refused login or subscription is tried again.
 _RETRY_SECONDS = 2.0
+# Seconds before the first login is tried a second time. ``vicinal network broker`` sees a change in 0.2 s.
+_SECOND_LOGIN_SECONDS = 0.5
 # Probe a broker that has sent nothing for this many seconds, and wait equally long for its answer.
 _SILENCE_SECONDS = 5.0
 
@@ -74,9 +76,13 @@ class BrokerLink(ReconnectingConnection):
     async def stay_connected(self) -> None:
         """Connect, and reconnect after every failure, until cancelled.
 
+        One refusal does not show a wrong login: NATS refuses every client that is logging in while it
+        reloads, and a broker knows a new member only after its reload.
+
         Raises:
-            UserError: if the first attempt shows that the credentials or certificates are wrong.
+            UserError: if the first attempts show that the credentials or certificates are wrong.
         """
+        was_refused = False
         while True:
             try:
                 await self._keep_while_responsive()
@@ -84,11 +90,15 @@ class BrokerLink(ReconnectingConnection):
                 transient = isinstance(error, BrokerUnreachable) or (
                     isinstance(error, BrokerRefused) and error.transient
                 )
-                if not transient and not self.attempted.is_set():
+                if transient or self.attempted.is_set():
+                    self._on_failure(str(error))
+                    if not transient:
+                        await asyncio.sleep(_RETRY_SECONDS)
+                elif isinstance(error, BrokerRefused) and not was_refused:
+                    was_refused = True
+                    await asyncio.sleep(_SECOND_LOGIN_SECONDS)
+                else:
                     raise UserError(str(error)) from None
-                self._on_failure(str(error))
-                if not transient:
-                    await asyncio.sleep(_RETRY_SECONDS)
 
     async def stay_subscribed(self) -> None:
         """Subscribe to the needed topics whenever the connection opens or ``update_subscriptions`` is
