@@ -40,6 +40,36 @@ async def start_cancelled_run(step, deadline, notices):
     return running
 
 
+def test_a_time_limit_that_strikes_while_the_thread_starts_ends_the_step(monkeypatch):
+    entered, has_ended = threading.Event(), threading.Event()
+    run_in_executor = asyncio.BaseEventLoop.run_in_executor
+
+    class TimeLimit(BaseException):
+        pass
+
+    def spin(config):
+        yield Say(0)
+        try:
+            while not has_ended.wait(0.01):
+                entered.set()
+        finally:
+            has_ended.set()
+
+    def strike_in_the_step(loop, executor, function, *arguments):
+        outcome = run_in_executor(loop, executor, function, *arguments)
+        if function.__qualname__ == "_AgentThread.run":
+            entered.wait()
+            outcome.cancel()
+            raise TimeLimit
+        return outcome
+
+    monkeypatch.setattr(asyncio.BaseEventLoop, "run_in_executor", strike_in_the_step)
+    with pytest.raises(TimeLimit) as caught:
+        vicinal.run(PAIR, spin, lockstep=True, warn=lambda notice: None)
+    assert has_ended.is_set()
+    assert "interrupted agent a in " in str(caught.value.__notes__)
+
+
 async def test_a_cancellation_lets_the_step_finish_and_names_it(monkeypatch):
     monkeypatch.setattr(agent_thread, "HINT_SECONDS", 0.0)
     named, finished = threading.Event(), []

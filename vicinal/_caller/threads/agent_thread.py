@@ -61,10 +61,17 @@ async def run_in_agent_thread(
     """
     deadline = STEP_DEADLINE.get(None) or StepDeadline()
     thread = _AgentThread(work, deadline, warn)
-    # Wait in the loop's executor, which limits the number of runs at a time.
-    outcome = asyncio.get_running_loop().run_in_executor(None, thread.run)
-    # Nobody else knows this task, so only the shutdown of the loop cancels it.
-    canary = asyncio.create_task(asyncio.wait({outcome}))
+    try:
+        # Wait in the loop's executor, which limits the number of runs at a time.
+        outcome = asyncio.get_running_loop().run_in_executor(None, thread.run)
+        # Nobody else knows this task, so only the shutdown of the loop cancels it.
+        canary = asyncio.create_task(asyncio.wait({outcome}))
+    except BaseException:  # a signal handler has raised it, and the work may already have begun
+        request_stop()
+        deadline.shorten(0.0)
+        thread.wake.set()
+        with thread.running:
+            raise
     try:
         await asyncio.wait({outcome})
     except asyncio.CancelledError as cancellation:
@@ -109,11 +116,13 @@ class _AgentThread(Generic[T]):
 
     Attributes:
         wake: set when the work has ended, or has been asked to stop.
+        running: locked until ``run`` returns.
         notice: what was interrupted, or None.
     """
 
     def __init__(self, work: Callable[[], T], deadline: StepDeadline, warn: Callable[[str], None]) -> None:
         self.wake = threading.Event()
+        self.running = threading.Lock()
         self.notice: str | None = None
         self._deadline = deadline
         self._warn = warn
@@ -131,6 +140,10 @@ class _AgentThread(Generic[T]):
 
     def run(self) -> T:
         """Start the thread and return its result. Raise ``Interrupted`` if a step had to be interrupted."""
+        with self.running:
+            return self._start_and_wait()
+
+    def _start_and_wait(self) -> T:
         collects_garbage = gc.isenabled()
         self._thread.start()
         # cProfile mixes up the calls of threads that take turns. So make none while the agents compute.
