@@ -11,6 +11,7 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -348,6 +349,58 @@ def test_a_paused_simulation_without_a_block_names_the_reload(source, ticking):
     assert (run_step(), ticking.STEP) == (100, 100)
     with pytest.raises(RuntimeError, match="reloaded stepping after an edit"):
         sim.advance(2)
+
+
+PAUSED_SCRIPT = """
+import asyncio, importlib, stepping, vicinal
+from stepping import read_step
+
+async def count(node):
+    {first}
+    for node.state["count"] in range(9):
+        await asyncio.sleep(1)
+
+sim = vicinal.Simulation([(0, 1)], count, {options})
+sim.advance(2)
+{then}
+"""
+
+
+def pause_across_reload(source, monkeypatch, first="", options="", then=""):
+    """Return a script's paused simulation, after a run has reloaded a module that the script imports."""
+    text = f"{SOURCE}def read_step(*arguments):\n    return STEP > 0\n"
+    edit(source, text, LONG_AGO + 60)
+    run_step()
+    monkeypatch.setitem(sys.modules, "__main__", script := ModuleType("__main__"))
+    exec(PAUSED_SCRIPT.format(first=first, options=options, then=then), vars(script))
+    edit(source, text.replace("= 1", "= 100"), time.time())
+    assert (run_step(), script.stepping.STEP) == (100, 100)
+    return script.sim
+
+
+def test_a_paused_simulation_goes_on_after_the_reload_of_a_module_that_it_does_not_use(source, monkeypatch):
+    sim = pause_across_reload(source, monkeypatch)
+    sim.advance(2)
+    importlib.reload(sys.modules["stepping"])
+    assert sim.run().states[0] == {"count": 8}
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        {"first": "stepping.STEP"},
+        {"first": "read_step()"},
+        {"first": "from stepping import STEP"},
+        {"first": "kept = importlib.import_module('stepping')"},
+        {"options": "always=[read_step]"},
+        {"options": "eventually=[lambda snapshot: stepping.STEP > 0]"},
+        {"then": "sim.states[0]['rule'] = read_step"},
+    ],
+    ids=str,
+)
+def test_a_paused_simulation_names_the_reload_of_a_module_that_it_reaches(source, monkeypatch, use):
+    with pytest.raises(RuntimeError, match="reloaded stepping after an edit"):
+        pause_across_reload(source, monkeypatch, **use).advance(2)
 
 
 def test_a_value_that_is_assigned_while_a_copy_is_in_use_is_not_ignored(source, ticking):

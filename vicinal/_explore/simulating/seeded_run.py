@@ -42,6 +42,7 @@ from vicinal._explore.simulating.member import Member, count_replies
 from vicinal._explore.simulating.run_log import RUN_LOG
 from vicinal._explore.simulating.simulation_tracer import SimulationTracer, is_from_socket
 from vicinal._explore.simulating.stalls import PendingStalls, describe_unfinished_work
+from vicinal._explore.simulating.used_modules import list_used_modules
 from vicinal._explore.simulating.verifier import Verifier
 from vicinal._explore.traced_run import TracedRun
 from vicinal.broker import codec
@@ -310,11 +311,13 @@ class SeededRun:
         """Raise ``RuntimeError`` if the run has ended, or if its code may have been replaced."""
         if self.closed:
             raise RuntimeError("this simulation has ended; create a new one")
-        if len(REFILLED_MODULES) > self._earlier_reloads:
+        reloaded = REFILLED_MODULES[self._earlier_reloads :]
+        if reloaded and (used := list_used_modules(self).intersection(reloaded)):
             raise RuntimeError(
-                f"another call has reloaded {REFILLED_MODULES[-1]} after an edit, while this simulation was "
+                f"another call has reloaded {min(used)} after an edit, while this simulation was "
                 "paused; create a new one. Inside a `with` block, a simulation keeps its code"
             )
+        self._earlier_reloads += len(reloaded)
 
     def close(self) -> None:
         """End all agents without further checks."""

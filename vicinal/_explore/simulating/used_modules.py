@@ -1,0 +1,23 @@
+"""Find the user's modules that a paused run may use when it goes on."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from types import ModuleType
+
+from vicinal.node._shared_state.variables import AgentCode
+
+
+def list_used_modules(run: object) -> set[str]:
+    """Return the names of the modules that the code which a run holds, however indirectly, mentions."""
+    # Of a module, only what the code mentions counts. A script's variables hold all that it has imported.
+    modules = [module for module in list(sys.modules.values()) if type(module) is ModuleType]
+    seen = {id(vars(module)) for module in modules}
+    held = [run]
+    for holder in held:  # the list grows
+        for value in gc.get_referents(holder):
+            if id(value) not in seen:
+                seen.add(id(value))
+                held.append(value)
+    return AgentCode((), held).list_modules()
