@@ -252,6 +252,21 @@ COMBINATIONS = {
             "mechanism.eventually": [NEVER, HOLDS],
         },
     ),
+    "given rule named like a distribution": (
+        own_scenario("echo", rules={"k": 1, "choice": ["a"]}),
+        {"agent": "echo", "rules": {"choice": ["b", "c"]}},
+        {"mechanism.rules": {"k": 1, "choice": ["b", "c"]}},
+    ),
+    "stated rule named like a distribution": (
+        own_scenario("echo", rules={"each": 2}),
+        {"agent": "echo", "rules": {"k": 1}},
+        {"mechanism.rules": {"k": 1, "each": 2}},
+    ),
+    "input named like a distribution": (
+        own_scenario("echo", {"environment": {"values": {"0": {"choice": "a", "w": 2}, "1": 2}}}),
+        {"environment": {"values": {0: {"choice": "b"}}}},
+        {"environment.values.0": {"choice": "b", "w": 2}},
+    ),
     "function without rules": (
         own_scenario("echo", rules={"k": 1}),
         {"agent": "echo"},
