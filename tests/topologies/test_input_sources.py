@@ -393,6 +393,12 @@ def test_two_values_for_one_key_are_refused(source, arguments, message):
         load(source, **arguments)
 
 
+@pytest.mark.parametrize("agent", ["echo", "consensus"])
+def test_an_environment_that_is_no_dict_is_refused(agent):
+    with pytest.raises(ScenarioError, match="environment: got 'consensus'; expected a dict"):
+        load([(0, 1)], agent=agent, private={0: 1, 1: 2}, environment="consensus")
+
+
 def test_a_given_function_must_meet_the_scenarios_answer(own):
     source = write(own_scenario("echo", {"environment": {"values": {"0": 1, "1": 4}}}, expected=4))
     result = vicinal.run(source, own.echo, lockstep=True, out=False)

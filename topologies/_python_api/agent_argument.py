@@ -52,10 +52,12 @@ def is_function_agent(agent: object) -> bool:
 
 
 def require_fitting_arguments(arguments: Mapping[str, Any]) -> None:
-    """Raise ``Invalid`` if ``agent`` cannot be run, or comes with an argument for another kind of agent."""
+    """Raise ``Invalid`` if ``agent`` cannot be run, or another argument does not fit it."""
     agent = arguments.get("agent")
     if isinstance(agent, Mapping) and agent and all(map(is_async_agent, agent.values())):
         raise invalid_from_message("agent", f"got a dict; {ONE_AGENT_FOR_ALL}")
+    if not isinstance(settings := arguments.get("environment"), Mapping | None):
+        raise invalid("environment", f"got {settings!r:.100}", "a dict with the keys of [environment]")
     if agent is None:
         return
     if not is_function_agent(agent):
@@ -83,6 +85,7 @@ def name_function_kind(arguments: Mapping[str, Any]) -> Literal["protocol", "asy
     if inspect.isclass(agent) and not (is_async_agent(agent) or hasattr(agent, "__await__")):
         _refuse_class_in_rounds(agent)
     has_async_settings = any(arguments.get(name) is not None for name in ("duration", "fifo"))
+    has_async_settings = has_async_settings or bool(arguments.get("always"))
     return "async" if is_async_agent(agent) or inspect.isclass(agent) or has_async_settings else "protocol"
 
 

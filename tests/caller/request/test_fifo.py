@@ -36,6 +36,13 @@ def test_a_lambda_with_fifo_is_an_async_agent():
     assert result.values[1] == list(range(6))
 
 
+def test_a_lambda_with_always_is_an_async_agent():
+    always = [lambda net: net.now < 60]
+    result = vicinal.run(PAIR, lambda node: count_to_six(node), always=always, virtual=True, out=False)
+    assert result.passed
+    assert sorted(result.values[1]) == list(range(6))
+
+
 @pytest.mark.extended("writes a project")
 def test_compose_takes_fifo():
     project = vicinal.compose(PAIR, count_to_six, fifo=True, out="project", page=False)
