@@ -87,9 +87,7 @@ def decode_status(payload: bytes) -> AgentStatus:
 
 
 def _decode_uncached(payload: bytes) -> AgentStatus:
-    decoded = codec.unpack(payload)
-    # Version 0.1.0 sends no message count (`words`), so default it to 0.
-    match {"words": 0, **decoded} if type(decoded) is dict else decoded:
+    match codec.unpack(payload):
         case {
             # Check that the state is a string first. A malformed status could hold a NumPy array here, and
             # matching that against a string raises an error.

@@ -13,11 +13,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
 
 ASYNC_MECHANISM = "async"
-# The rules carry this entry, because an installed plugin may also be named "async".
 DEFAULT_DURATION = 60.0
 # The rule which says that nobody has stated a duration, so that reaching it with work left fails the run.
 OPEN_ENDED = "open_ended"
 DURATION_CHECK = "duration"
+# The rules carry this entry, because an installed plugin may also be named "async".
 ASYNC_DRIVER = {"driver": "async-def"}
 # The scenario settings that async agents imply, by section.
 ASYNC_AGENT_SETTINGS: dict[str, dict[str, object]] = {

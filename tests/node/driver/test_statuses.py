@@ -1,14 +1,12 @@
 """Test when a driver publishes its status and its heartbeats, and how it reads those of others."""
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 
 import pytest
 
 from tests.node.driver.scripted import ASYNCHRONOUS, CONFIG, CONTINUING, ScriptedAgent
-from vicinal.broker import codec
 from vicinal.node._driver.agent import LINGER_SECONDS
 from vicinal.node._driver.failure_detector import FIRST_MESSAGE_TIMEOUT
-from vicinal.node._driver.status import AgentStatus, decode_status
 
 
 def states(agent):
@@ -86,13 +84,6 @@ def test_statuses_of_strangers_and_of_other_launches_are_counted():
     agent.status_from("a")
     agent.status_from("z", digest=own.digest)
     assert agent.driver.rejected == {"foreign-run": 1, "stranger": 1}
-
-
-def test_a_status_of_the_first_release_has_no_count_of_messages():
-    status = AgentStatus("up", 1, 2, "digest", "nonce", words=0)
-    fields = asdict(status)
-    del fields["words"]
-    assert decode_status(codec.pack(fields)) == status
 
 
 @pytest.mark.parametrize("config", [CONFIG, ASYNCHRONOUS], ids=["rounds", "asynchronous"])

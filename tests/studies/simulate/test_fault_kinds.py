@@ -20,8 +20,10 @@ from vicinal.broker._faults.packets import ClientIdentity
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.topologies import ScenarioError, faults, load_scenario
 from vicinal.topologies._sections.fault_effects import FaultEvent
-from vicinal.topologies.faults import ALL_EVENTS, EVENTS
+from vicinal.topologies.faults import ALL_EVENTS
 
+# The kinds that every injector supports.
+EVENTS = {kind: event for kind, event in ALL_EVENTS.items() if kind != "hold"}
 TARGETS = ("agents", "links", "groups")
 # A new kind is not listed here, so all its cases run in the core.
 EXTENDED_KINDS = ["crash", "amnesia", "pause", "cut", "broker-kill", "leave", "join"]

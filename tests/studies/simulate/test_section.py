@@ -8,7 +8,7 @@ import json
 import pytest
 
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.faults import EVENTS, FaultsSection, schedule
+from vicinal.topologies.faults import ALL_EVENTS, FaultsSection, schedule
 
 CRASH = 'kind="crash", agents=["a00"]'
 MISTAKES = {
@@ -101,7 +101,7 @@ def test_random_fault_schedule_depends_only_on_its_seed():
     assert [e.at for e in events] == sorted(e.at for e in events)
     assert all(1.0 <= e.at <= 5.0 for e in events)
     # A random fault schedule contains no leave or join events.
-    assert {kind: n for kind in EVENTS if (n := sum(e.kind == kind for e in events))} == {
+    assert {kind: n for kind in ALL_EVENTS if (n := sum(e.kind == kind for e in events))} == {
         "crash": 3, "amnesia": 2, "pause": 2, "cut": 2, "partition": 2, "broker-kill": 1,
     }  # fmt: skip
 
