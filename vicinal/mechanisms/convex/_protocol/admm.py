@@ -78,16 +78,7 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         excess = limits.excess(state.load)
         violation = 0.0 if task.soft else largest_entry(np.abs(excess) / scales.size)
         feasible = violation <= task.tolerance and overload_weight * violation <= tolerance
-        slack = float(
-            np.abs(
-                limits.monetary_value(state.price) - state.price * state.load + task.soft * np.abs(excess)
-            ).sum()
-        )
-        allowed = tolerance * state.turnover
-        # With soft limits, the search minimises the excess load. If that excess is small, tighten the
-        # tolerance so that the excess still has a small relative error.
-        if task.soft:
-            allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
+        slack, allowed = _measure_slack(task, state, excess, tolerance)
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
             regret, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
@@ -118,23 +109,41 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
             noisy_steps_left -= 1
             if not noisy_steps_left:
                 return
-        if step % _PROBE_WAIT == 0:
-            if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(scales.size):
-                return
-            if task.suspicious and violation > task.tolerance:
-                # Test whether the shared limits can be met at all. Every agent ignores its cost and reduces a
-                # weighted sum of the limits' violations as far as it can. If that sum stays positive, the
-                # problem is infeasible. The weights are the direction in which the prices of an infeasible
-                # problem diverge.
-                direction = excess / squares / largest_entry(np.abs(excess / squares))
-                _, relief, _ = yield from _sum_regrets(
-                    program.scale_cost(0.0), state.z, task.coefficients @ direction
-                )
-                if relief is not None and (
-                    direction * excess
-                ).sum() - relief > task.tolerance * largest_entry(scales.size):
-                    return
+        if step % _PROBE_WAIT == 0 and (yield from _is_futile(method, state, excess, violation)):
+            return
         method.advance(step, state.load)
+
+
+def _measure_slack(
+    task: PriceSearchTask, state: PriceSearchState, excess: Array, tolerance: float
+) -> tuple[float, float]:
+    """Return the limits' part of the duality gap, and the largest gap that the tolerance allows."""
+    unused = task.limits.monetary_value(state.price) - state.price * state.load
+    slack = float(np.abs(unused + task.soft * np.abs(excess)).sum())
+    allowed = tolerance * state.turnover
+    # With soft limits, the search minimises the excess load. If that excess is small, tighten the
+    # tolerance so that the excess still has a small relative error.
+    if task.soft:
+        allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
+    return slack, allowed
+
+
+def _is_futile(
+    method: _AdmmState, state: PriceSearchState, excess: Array, violation: float
+) -> Generator[TreeAggregation, AggregationReply, bool]:
+    """Return whether the search needs other scales, or the shared limits cannot be met at all."""
+    task, size = method.task, largest_entry(method.scales.size)
+    if task.may_rescale and state.used < RESCALE_THRESHOLD * size:
+        return True
+    if not (task.suspicious and violation > task.tolerance):
+        return False
+    # Every agent ignores its cost and reduces a weighted sum of the limits' violations as far as it can. If
+    # that sum stays positive, the problem is infeasible. The weights are the direction in which the prices of
+    # an infeasible problem diverge.
+    direction = excess / method.squares / largest_entry(np.abs(excess / method.squares))
+    price = task.coefficients @ direction
+    _, relief, _ = yield from _sum_regrets(task.program.scale_cost(0.0), state.z, price)
+    return relief is not None and bool((direction * excess).sum() - relief > task.tolerance * size)
 
 
 def _is_near(state: PriceSearchState, limits: SharedLimits, last_price: Array) -> bool:
