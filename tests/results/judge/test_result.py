@@ -23,7 +23,7 @@ from vicinal.errors import RunFailed, UserError
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._default_evaluation import NO_OPTIMUM
 from vicinal.interface._run_data.component import Component
-from vicinal.interface.checks import measured, unchecked
+from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.interface.outcome import Column, OutcomeSpec
 
 FREE = "synchrony.mode=free"
@@ -59,6 +59,11 @@ class WithoutOptimum(Echo):
         return [measured("own", 0.0, 0.0, ""), unchecked("efficiency", NO_OPTIMUM)]
 
 
+class Unfair(Echo):
+    def checks(self, found):
+        return [Check("fair", "fail", None, None, "nobody may envy another")]
+
+
 def store(result):
     return json.loads(json.dumps(result.as_dict()))
 
@@ -69,6 +74,10 @@ def test_agents_that_differ_in_an_agreed_field_fail_the_run(overrides, field):
     run = make_up_run(Voting, *overrides, play_rounds=5, winner=5)
     with pytest.raises(RunFailed, match=field):
         run.with_fields("b", **{field: 7}).judge()
+
+
+def test_a_failed_check_without_a_tolerance_gives_its_reason():
+    assert make_up_run(Unfair).judge().verdict == "fair, nobody may envy another"
 
 
 def test_the_rounds_of_play_come_from_the_judge_or_else_the_slowest_agent():

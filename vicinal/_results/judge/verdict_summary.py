@@ -120,7 +120,8 @@ def _list_causes(result: Result) -> Iterator[str]:
         elif check.flaw and result._tick_seconds:  # the flaw of a condition says it all
             yield f"{check.name} {check.flaw}"
         else:
-            yield f"{check.name} {check.text}, {check.flaw or f'tolerance {check.tolerance:.3g}'}"
+            limit = check.reason if check.tolerance is None else f"tolerance {check.tolerance:.3g}"
+            yield f"{check.name} {check.text}".rstrip() + f", {check.flaw or limit}"
     if result.stopped_unsatisfied:
         yield f"{format_count(result.stopped_unsatisfied, 'agent')} did not converge"
 
