@@ -61,7 +61,7 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
     if should_plot:
         equilibria.plot(out / "equilibria.png")
     if arguments.json:
-        standard_streams.write_json(data | {"directory": str(out)}, ensure_ascii=False)
+        standard_streams.write_json(data | {"directory": str(out)})
         return 0
     console = Console(emoji=False, highlight=False, markup=False)
     print_lines([_summarise(equilibria)], console)

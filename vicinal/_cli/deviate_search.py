@@ -55,7 +55,7 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
         directory.write_json(out / "search.json", data)
     violates_guarantee = findings[0].pays and getattr(loaded.spec.mechanism, "payments", None) == "vcg"
     if arguments.json:
-        lines = [json.dumps(data, allow_nan=False, ensure_ascii=False)]
+        lines = [json.dumps(data, allow_nan=False)]
     else:
         lines = format_findings(findings, loaded)
         if violates_guarantee:

@@ -82,9 +82,9 @@ def write_result(text: str) -> None:
     (_reserved_output.get() or sys.stdout).write(text)
 
 
-def write_json(data: object, *, ensure_ascii: bool = True, indent: int | None = None) -> None:
+def write_json(data: object, *, indent: int | None = None) -> None:
     """Write a command's result as JSON. Raise ``ValueError`` if a number in it is not finite."""
-    write_result(json.dumps(data, allow_nan=False, ensure_ascii=ensure_ascii, indent=indent) + "\n")
+    write_result(json.dumps(data, allow_nan=False, indent=indent) + "\n")
 
 
 def _find_descriptor(stream: TextIO) -> int | None:

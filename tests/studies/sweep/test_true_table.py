@@ -146,6 +146,27 @@ def test_an_infinite_metric_makes_its_mean_infinite():
     assert "Infinity" not in Path("out/cells.jsonl").read_text()  # which is no JSON
 
 
+def return_input(config):
+    yield vicinal.Say()
+    return config.private
+
+
+@pytest.mark.parametrize("excepted", [None, -math.inf])
+def test_an_excepted_agent_does_not_hide_that_another_returns_infinity(excepted):
+    problem = {"private": {0: math.inf, 1: excepted}, "overrides": {"mechanism.expected_except": [1]}}
+    table = vicinal.sweep(PAIR, return_input, expected=1.0, lockstep=True, **problem)
+    assert table[["mean", "distance"]].to_numpy().tolist() == [[math.inf, math.inf]]
+
+
+def test_json_stays_valid_if_the_output_lacks_a_character(monkeypatch):
+    Path("own.toml").write_text(f'topology.edges = [[0, 1]]\nmechanism.agent = "{__name__}:diverge"')
+    with open("printed", "w", encoding="ascii") as output:
+        monkeypatch.setattr("sys.stdout", output)
+        assert command("own.toml", "--grid", "rules.x=Jürgen", "--seeds", "0", "--json") == 0
+    (combination,) = json.loads(Path("printed").read_text())["summary"]
+    assert combination["parameters"] == {"rules.x": "Jürgen"}
+
+
 def test_an_agent_that_returns_infinity_makes_the_summary_infinite(capsys):
     Path("own.toml").write_text(
         f'topology.edges = [[0, 1]]\nmechanism = {{agent = "{__name__}:diverge", expected = 1}}'

@@ -74,7 +74,7 @@ def main(arguments: argparse.Namespace) -> int:
             "figures": [str(path) for path in figures],
             "lines": [asdict(claim) for claim in claims],
         }
-        standard_streams.write_json(data, ensure_ascii=False)
+        standard_streams.write_json(data)
     else:
         print_comparison(claims, figures, Console(emoji=False))
     return 1 if any(claim.verdict == "differs" and not claim.known for claim in claims) else 0

@@ -12,7 +12,7 @@ from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import log_notice
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES
 from vicinal._functions.ending_notes import explain_unknown_waits
-from vicinal._functions.expected_answer import to_number_array
+from vicinal._functions.expected_answer import find_excepted_agents, to_number_array
 from vicinal._results.judge.conclusion import list_outcome_notes
 from vicinal._studies.sweep.options import COUNTS, LOST_COLUMN, OUTCOME_METRICS, PARTIAL_COUNTS, SCALE_COLUMN
 from vicinal.errors import RunFailed, UserError
@@ -168,7 +168,8 @@ def _extract_metrics(result: Result, loaded: LoadedScenario) -> dict[str, Any]:
 
 def _measure_infinite_values(result: Result, loaded: LoadedScenario) -> dict[str, float]:
     """Return the metrics that a returned infinity makes infinite. A result is JSON, and so lacks them."""
-    values = result.values.values()
+    excepted = {loaded.nodes[agent] for agent in find_excepted_agents(loaded)}
+    values = [value for node, value in result.values.items() if node not in excepted]
     arrays = [
         to_number_array(x) if isinstance(x, int | float | list | tuple | np.ndarray) else None for x in values
     ]
