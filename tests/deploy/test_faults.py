@@ -46,3 +46,18 @@ def test_run_survives_message_loss_kills_pauses_and_state_loss(mosquitto, compos
     assert befell.count(("down", ["a01"])) == befell.count(("back", ["a02"])) == 1
     absences = ("down", "silent", "back")
     assert [kind for kind, _ in befell if kind not in absences] == [one["kind"] for one in kinds]
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.mosquitto
+@pytest.mark.broker
+@pytest.mark.processes
+def test_a_test_of_recovery_fails_if_its_crash_never_strikes(mosquitto, compose, tmp_path):
+    (tmp_path / "at_once.py").write_text("async def agent(node):\n    return 1\n")
+    scenario = tmp_path / "at_once.toml"
+    scenario.write_text('topology.edges = [[0, 1]]\nmechanism = {agent = "at_once:agent", expected = 1}')
+    crash = events({"kind": "crash", "at": 50, "agents": ["0"], "down": 1})
+    with Deployment(compose(crash, "record.plot=false", scenario=scenario)) as deployment:
+        deployment.all_up()
+        assert deployment.exit_code_from("recorder") == 1
+        assert "nothing was tested" in deployment.err("recorder")

@@ -21,6 +21,7 @@ from vicinal.runner._launch.faults.remote_hosts import RemoteHosts
 from vicinal.topologies.faults import max_stall_seconds, schedule
 
 if TYPE_CHECKING:
+    from vicinal._results.judge.components import MembershipLog
     from vicinal._results.record.journal.events import RunEventLog
     from vicinal.broker.transport import Address
     from vicinal.topologies import LoadedScenario
@@ -71,7 +72,7 @@ async def start_agents_and_inject_faults(
     warn: Callable[[str], None],
     listening: Callable[[], None],
     moved: Callable[[], None],
-    joined: dict[str, float],
+    roll: MembershipLog,
     start: asyncio.Event | None,
 ) -> None:
     """Wait until every agent process has connected, and start the agents. Then inject the scenario's faults
@@ -85,7 +86,7 @@ async def start_agents_and_inject_faults(
         warn: called with non-fatal warnings.
         listening: called when the ports accept connections.
         moved: called on progress that the agents do not report themselves.
-        joined: receives the second at which each late agent starts.
+        roll: receives the second at which each late agent starts, and whether no fault has struck.
         start: for async agents, set once they have begun. An earlier fault would put off their start.
     """
     endpoints = FaultEndpoints(**told)
@@ -97,10 +98,11 @@ async def start_agents_and_inject_faults(
     )
 
     def start_late_host(host: int) -> None:
-        joined.update(dict.fromkeys(endpoints.shares[host], round(injector.elapsed_seconds(), 3)))
+        roll.joined.update(dict.fromkeys(endpoints.shares[host], round(injector.elapsed_seconds(), 3)))
         hosts.start(host)
 
     async with AsyncExitStack() as stack:
+        stack.callback(lambda: setattr(roll, "has_idle_faults", injector.is_idle))
         context = endpoints.create_tls_context()
         await injector.start_proxy_if_needed(
             stack, broker, host=endpoints.host, port=endpoints.proxy, context=context
