@@ -101,9 +101,7 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
     data = {**asdict(exploration), "failure": failure_to_dict(failure)}
     if failure is None:
         return _Report(str(exploration), data)
-    if (
-        failure.search_seed is None
-    ):  # no run has failed, but a condition was never met or had nothing to examine
+    if failure.search_seed is None:  # no run has failed, but the search as a whole has
         return _Report(f"FAILED: {failure}", data, failure)
     data["search_seed"] = failure.search_seed
     has_many_seeds = request.seconds is not None or request.jobs > 1

@@ -129,9 +129,8 @@ class StruckRun(SeededRun):
     def run_agent(self, incarnation: Incarnation) -> None:
         """Run a step, decide whether a fault follows it, and then send the step's messages."""
         callbacks_before = incarnation.loop.callbacks_run
-        SeededRun.run_agent(
-            self, incarnation
-        )  # `super()` is slow in Python 3.11, and this runs in every step
+        # `super()` is slow in Python 3.11, and this runs in every step.
+        SeededRun.run_agent(self, incarnation)
         if incarnation.loop.callbacks_run == callbacks_before:
             return
         self.steps += 1

@@ -122,7 +122,7 @@ class WatchedRun(SeededRun):
             if self.closed:
                 self._watch = None  # it holds the variables' earlier values
         if self.failure is None and (reason := _explain_failure(self.setup, labels, IGNORED_NOTICES)):
-            self._verifier.fail_check(NOTICE_NAME, reason)
+            self._verifier.fail(NOTICE_NAME, reason)
 
 
 def _give_notice(setup: Setup, labels: set[str]) -> None:

@@ -110,12 +110,12 @@ class Verifier:
     def require_evidence(self, evidence: Evidence) -> None:
         """Fail if a check has examined nothing."""
         if failure := evidence.find_failure():
-            self._fail(*failure, waits=self._describe_waits())
+            self.fail(*failure, waits=self._describe_waits())
 
     def fail_as_cut_short(self) -> NoReturn:
         """End a run that has reached the default duration with work left."""
         self.check_loose_ends()
-        self._fail(
+        self.fail(
             DURATION_CHECK, describe_cut_short(self._world.setup.duration), waits=self._describe_waits()
         )
 
@@ -140,7 +140,7 @@ class Verifier:
             try:
                 reason = self._checker.find_violation(condition, world.snapshot)
             except Undecided as error:
-                self._fail("undecided", str(error), error.with_traceback(None))  # its frames are large
+                self.fail("undecided", str(error), error.with_traceback(None))  # its frames are large
             except Exception as error:
                 if may_postpone and self.names_unstarted_agent(error):
                     self._postponed[id(condition)] = condition
@@ -159,7 +159,7 @@ class Verifier:
                 if names_waits:
                     reason += name_agents_in(advise_on_keep_alive(world), self._nodes)
                     waits += self._describe_waits()
-                self._fail(function_name(condition), reason, waits=waits)
+                self.fail(function_name(condition), reason, waits=waits)
 
     def _explain_error(self, condition: Condition, error: Exception) -> str:
         world = self._world
@@ -211,7 +211,7 @@ class Verifier:
         self.check_background_tasks(self._world.members.values())
         for member in self._world.members.values():
             if lost_change := member.find_lost_change():
-                self._fail("store", f"in agent {self._name(member.id)}, {lost_change}")
+                self.fail("store", f"in agent {self._name(member.id)}, {lost_change}")
         self.check_conditions(list(self._postponed.values()), may_postpone=False)
 
     def _require_no_stuck_group(self, member: Member) -> None:
@@ -261,10 +261,6 @@ class Verifier:
         self.check_conditions(world.setup.eventually, may_postpone=False, names_waits=True)
         return final
 
-    def fail_check(self, check: str, reason: str) -> NoReturn:
-        """End the run because of a check that is no condition of the user's."""
-        self._fail(check, reason)
-
     def fail_with_exception(self, agent: AgentId, error: BaseException, where: str = "") -> NoReturn:
         """End the run because of an exception in an agent. ``where`` follows the agent's id in the reason."""
         remark = _ONLY_LOGGED if error is self.connection_error else ""
@@ -292,15 +288,15 @@ class Verifier:
             reason += " without letting time pass"
             if isinstance(error, StepTooLong):
                 reason += "; step_timeout sets how long a step may take"
-                self._fail("spin", reason, error, remark + _NOT_SHRUNK)
+                self.fail("spin", reason, error, remark + _NOT_SHRUNK)
             if error.culprit is not None:
                 reason += f"; most often it ran {error.culprit}"
-            self._fail("spin", reason, error, remark)
+            self.fail("spin", reason, error, remark)
         reason = f"agent {self._name(agent)}{where} raised {describe_exception(error)}"
         states = self._world.snapshot._as_seen().states
         if isinstance(error, AssertionError) and is_bare_assertion(str(error)) and states:
             remark += f"\nThe states are {states!r:.600}"
-        self._fail(type(error).__name__, reason, error, remark)
+        self.fail(type(error).__name__, reason, error, remark)
 
     def _build_final_snapshot(self) -> Snapshot:
         world = self._world
@@ -379,7 +375,7 @@ class Verifier:
         loops = {name: one.incarnation.loop for name, one in self._world.members.items() if one.incarnation}
         return {name: program for name, loop in loops.items() if (program := getattr(loop, "program", None))}
 
-    def _fail(
+    def fail(
         self, check: str, reason: str, cause: BaseException | None = None, remark: str = "", waits: str = ""
     ) -> NoReturn:
         """End the run. The texts quote the user's code, so they must already call agents by their nodes."""

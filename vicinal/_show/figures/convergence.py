@@ -340,10 +340,8 @@ def draw_error_against_messages(
 
 def _describe_traffic(result: Result, costs: Costs | None) -> str:
     if costs is not None:
-        return (
-            f"{format_count(costs.messages.sum(), 'message')},\n{format_bytes(int(costs.bytes.sum()))} in "
-            "total"
-        )
+        messages = format_count(costs.messages.sum(), "message")
+        return f"{messages},\n{format_bytes(int(costs.bytes.sum()))} in total"
     if result.mode == "lockstep":  # it counts no bytes
         return format_count(result.messages, "message")
     sent = f"{format_count(result.messages, 'message')},\n{format_bytes(result.bytes)} in total,"

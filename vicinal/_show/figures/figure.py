@@ -809,7 +809,7 @@ def _headline(run: PlottedRun, *, in_steps: bool = False) -> str:
         return f"{headline}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
     if in_steps:
         headline += f"{format_count(result.world['steps'], 'step')} in "
-    headline += f"{result.rounds:,} {run.x_axis_unit}{'' if result.rounds == 1 else 's'}"
+    headline += format_count(result.rounds, run.x_axis_unit)
     if moves := describe_moves(result):
         headline += f" {moves}"
     if run.loaded._worlds and not in_steps:

@@ -1,4 +1,4 @@
-"""Compare return values that refer to arrays, as those of a run with ``mechanism.keep_arrays`` do."""
+"""Compare return values that refer to arrays, as those of a user's function do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The folder ``arrays`` of a run or a sweep with ``mechanism.keep_arrays``."""
+"""The folder ``arrays`` of a run or a sweep of a user's function."""
 
 from __future__ import annotations
 

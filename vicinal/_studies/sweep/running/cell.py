@@ -239,8 +239,7 @@ def _name_method(result: Result) -> dict[str, str]:
 def _enter_verdict(row: MetricsRow, loaded: LoadedScenario, result: Result) -> None:
     """Enter in a row the wording of a run's verdict, and the notices that bear on it."""
     label_notices(row, [x for x in result.notices if x not in loaded.notes])
-    is_function = loaded.spec.mechanism.name == "protocol" or loaded._has_async_agents
-    if is_function and (by_subject := collect_convergence_notices(result.numbers)):
+    if loaded._runs_function and (by_subject := collect_convergence_notices(result.numbers)):
         row[CONVERGENCE_NOTICES_KEY] = by_subject
     if (verdict := summarise_verdict(result)).is_inconclusive:
         row[INCONCLUSIVE_KEY] = str(verdict)
