@@ -92,9 +92,10 @@ def _find_doubts_on_scale(
     expected: ExpectedAnswer, results: Results, error: float, errors: AgentErrors | None
 ) -> dict[str, Any]:
     """Return the numbers which show that a run may pass only because its errors' divisor is large."""
-    if difference := measure_passing_start(expected, results, errors):
-        return {START_DIFFERENCE: difference}  # its notice already asks for a finer scale
-    return as_numbers(describe_coarse_entries(expected, results, error)) if error else {}
+    if error and (coarse := as_numbers(describe_coarse_entries(expected, results, error))):
+        return coarse
+    difference = measure_passing_start(expected, results, errors)
+    return {START_DIFFERENCE: difference} if difference else {}
 
 
 def _list_agents_without_curve(expected: ExpectedAnswer, run: FinishedRun) -> list[str]:
