@@ -35,7 +35,8 @@ def describe_build_mismatch(expected: object) -> str | None:
     """Return an error message if a configuration was written by a different build of vicinal, and None
     otherwise.
 
-    ``expected`` is the build id in the configuration. It is None in files of version 0.1, which are accepted.
+    ``expected`` is the build id in the configuration. A machine's agents have None there, because their
+    folder is checked as a whole.
     """
     if expected is None or expected == build_id():
         return None
