@@ -128,6 +128,7 @@ ROWS = "a;1;4\nb;2;5,5\nc;4;1\n"
     [
         ROWS + "Total;7;10,5\nMean;2,33;3,5\n",
         ROWS + "Suma;7;\n",
+        "a;1;-1,1\nb;2;0,4\nc;4;0,7\nTotal;7;0\n",
         "a;1;4\nSubtotal;1;4\nb;2;5\nc;4;1\nSubtotal;6;6\nTotal;7;10\n",
         "a;1;10\nb;2;20\nc;3;30\n",
     ],

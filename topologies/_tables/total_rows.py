@@ -36,7 +36,7 @@ def refuse_unlabelled_sums(place: str, rows: Sequence[Row], key: str) -> None:
     if len(rows) <= _MIN_SUMMED_ROWS:
         return
     for mark in _list_decimal_marks(rows[-1]):
-        are_sums = all(math.isclose(sum(x), last) for *x, last in _list_numeric_columns(rows, mark))
+        are_sums = all(_is_sum(last, x) for *x, last in _list_numeric_columns(rows, mark))
         if are_sums and sum(map(_ends_with_leap, _list_numeric_columns(rows, mark))) > 1:
             got = f"{place} can be an agent, or the sums of the rows above it"
             raise invalid(key, got, 'the name "Total" for sums, or that agent higher up')
@@ -50,8 +50,12 @@ def _ends_with_leap(column: Sequence[float]) -> bool:
 
 
 def _sums_up(number: float, others: Sequence[float]) -> bool:
-    summaries = (sum(others), sum(others) / len(others)) if others else ()
-    return any(math.isclose(number, summary, rel_tol=_ROUNDING) for summary in summaries)
+    return bool(others) and any(_is_sum(number * k, others, _ROUNDING) for k in (1, len(others)))
+
+
+def _is_sum(number: float, terms: Sequence[float], tolerance: float = 1e-9) -> bool:
+    noise = 1e-12 * sum(map(abs, terms))  # decimals that cancel do not add up to exactly 0
+    return math.isclose(number, sum(terms), rel_tol=tolerance, abs_tol=noise)
 
 
 def _list_decimal_marks(row: Row) -> str:
