@@ -93,7 +93,7 @@ def run_bidding_until_stopped(
     part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Run the bidding and its stopping rule, given the size and diameter of the graph."""
-    monitor = StallMonitor(enabled="detect_stall" in trading_rules(part))
+    monitor = StallMonitor(enabled=True)
     result: TradingPostResult = yield from together(
         lambda resume: _alternate_bids_and_prices(part, agents, diameter, strategy, monitor),
         lambda resume: monitor.add_stall_detection(lambda state: counters(diameter, state), diameter, resume),

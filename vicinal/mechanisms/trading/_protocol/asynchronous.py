@@ -31,7 +31,7 @@ def asynchronous_trading_protocol(
     Convergence with stale bids is not proved. Agents stop once every bidder and link has passed its local
     test for at least two rounds of the stopping rule.
     """
-    monitor = StallMonitor(enabled="detect_stall" in trading_rules(part))
+    monitor = StallMonitor(enabled=True)
     plan = AsynchronousPlan(
         set_up=lambda: survey(part.agent),
         rule=lambda routes, state: monitor.add_stall_detection(

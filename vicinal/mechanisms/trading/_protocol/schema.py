@@ -36,7 +36,6 @@ class TradingRules(TypedDict):
     rho: float
     response: str
     relaxation: NotRequired[float]
-    detect_stall: NotRequired[bool]
     coefficients: NotRequired[bool]  # present if any agent needs its links in unequal amounts
     stopping: TradingStopping
 

@@ -37,9 +37,7 @@ if TYPE_CHECKING:
 MIN_VECTORISED_AGENTS = 48
 BIDS_KIND, PRICES_KIND = "bids+counters", "prices+counters"
 
-_IMPLEMENTED_RULES = (
-    "rho response relaxation detect_stall coefficients stopping.tolerance stopping.max_rounds"
-)
+_IMPLEMENTED_RULES = "rho response relaxation coefficients stopping.tolerance stopping.max_rounds"
 
 
 def fits(part: AgentConfig) -> bool:
@@ -93,9 +91,8 @@ def _alternate_bids_and_prices(
     """
     market, counters = MarketBatch(configs), VectorisedCounters(edges, diameter)
     progress = StallDetectorState(diameter, proved=False)
-    monitored = "detect_stall" in trading_rules(configs[0])
     stopping_rule = StallMonitoredRule(
-        edges, counters, is_counter_message, progress, market.current_spending, enabled=monitored
+        edges, counters, is_counter_message, progress, market.current_spending, enabled=True
     )
     profiles: deque[ClosedRound] = deque(maxlen=diameter + 3)
     constants = {"N": float(agents), "diameter": float(diameter)}
