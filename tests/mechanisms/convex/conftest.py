@@ -27,7 +27,7 @@ def earlier_search(monkeypatch, earlier_accuracy):
     """Let a search, and the choice among its prices, end before these have settled."""
     weaken_search(monkeypatch, settles=False, resolves_ties=False)
     monkeypatch.setattr(smallest_prices, "is_small_move", lambda *move: True)
-    monkeypatch.setattr(mechanism, "_state_settling", lambda limits: {})
+    monkeypatch.setattr(mechanism, "_state_price_units", lambda limits: {})
 
 
 @pytest.fixture
