@@ -52,25 +52,41 @@ async def test_the_agents_of_a_new_network_start_only_with_keys(make_garage, cap
     await a.feed.until(confirmed(members=3))
 
 
+def reload_during_next_login(garage, monkeypatch):
+    """Let the broker reload between the next connection and its login. Return a list for its answer."""
+    connect, answers = asyncio.BaseEventLoop.create_connection, []
+
+    async def connect_across_a_reload(loop, create_protocol, host, port, **options):
+        monkeypatch.setattr(asyncio.BaseEventLoop, "create_connection", connect)
+        with socket.create_connection((host, port)) as early:
+            early.setblocking(False)
+            while not answers:  # the broker may not yet have accepted the connection
+                garage.signal_broker(signal.SIGHUP)
+                answers.extend((await asyncio.to_thread(select.select, [early], [], [], 1))[0])
+            return await connect(loop, create_protocol, sock=early.dup())
+
+    monkeypatch.setattr(asyncio.BaseEventLoop, "create_connection", connect_across_a_reload)
+    return answers
+
+
+@pytest.mark.broker
+async def test_a_share_is_raised_although_the_broker_reloads_during_the_login(make_garage, monkeypatch):
+    garage = make_garage()
+    await garage.serve()
+    a, *_ = [await garage.join(member) for member in "abc"]
+    await a.feed.until(confirmed(members=3))
+    answers = reload_during_next_login(garage, monkeypatch)
+    assert await garage.change("share", "a=0", "b=0", "c=9") == 0
+    assert answers
+
+
 @pytest.mark.broker
 async def test_an_agent_starts_although_the_broker_reloads_during_its_login(make_garage, monkeypatch):
     garage = make_garage(options=())
     await garage.serve()
     assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
     await garage.broker_log.until("reloaded")
-    loop, answers = asyncio.get_running_loop(), []
-    connect = loop.create_connection
-
-    async def connect_first_across_a_reload(create_protocol, host, port, **options):
-        monkeypatch.setattr(loop, "create_connection", connect)
-        with socket.create_connection((host, port)) as early:
-            early.setblocking(False)
-            while not answers:  # the broker may not yet have accepted the connection
-                garage.signal_broker(signal.SIGHUP)
-                answers.extend((await asyncio.to_thread(select.select, [early], [], [], 1))[0])
-            return await connect(create_protocol, sock=early.dup())
-
-    monkeypatch.setattr(loop, "create_connection", connect_first_across_a_reload)
+    answers = reload_during_next_login(garage, monkeypatch)
     a, *_ = [await garage.join(member) for member in "abc"]
     assert answers
     await a.feed.until(confirmed(members=3))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
 from vicinal.errors import UserError
@@ -20,12 +20,27 @@ from vicinal.node._process.connection import (
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address, OnMessage
 
-# Seconds before a refused login or subscription is tried again.
+T = TypeVar("T")
+
+# Seconds before a refused subscription, or a login that was refused twice, is tried again.
 _RETRY_SECONDS = 2.0
-# Seconds before the first login is tried a second time. ``vicinal network broker`` sees a change in 0.2 s.
+# Seconds before a login is tried a second time. ``vicinal network broker`` sees a change in 0.2 s.
 _SECOND_LOGIN_SECONDS = 0.5
 # Probe a broker that has sent nothing for this many seconds, and wait equally long for its answer.
 _SILENCE_SECONDS = 5.0
+
+
+async def try_login_twice(use_broker: Callable[[], Awaitable[T]]) -> T:
+    """Await a function that logs in to the broker, and repeat it once if the login is refused.
+
+    One refusal does not show a wrong login: NATS refuses every client that is logging in while it reloads,
+    and a broker knows a new member only after its reload.
+    """
+    try:
+        return await use_broker()
+    except BrokerRefused:
+        await asyncio.sleep(_SECOND_LOGIN_SECONDS)
+    return await use_broker()
 
 
 class _FixedTimeoutGate(ConnectionAttemptLimiter):
@@ -76,29 +91,21 @@ class BrokerLink(ReconnectingConnection):
     async def stay_connected(self) -> None:
         """Connect, and reconnect after every failure, until cancelled.
 
-        One refusal does not show a wrong login: NATS refuses every client that is logging in while it
-        reloads, and a broker knows a new member only after its reload.
-
         Raises:
             UserError: if the first attempts show that the credentials or certificates are wrong.
         """
-        was_refused = False
         while True:
             try:
-                await self._keep_while_responsive()
+                await try_login_twice(self._keep_while_responsive)
             except BrokerError as error:
                 transient = isinstance(error, BrokerUnreachable) or (
                     isinstance(error, BrokerRefused) and error.transient
                 )
-                if transient or self.attempted.is_set():
-                    self._on_failure(str(error))
-                    if not transient:
-                        await asyncio.sleep(_RETRY_SECONDS)
-                elif isinstance(error, BrokerRefused) and not was_refused:
-                    was_refused = True
-                    await asyncio.sleep(_SECOND_LOGIN_SECONDS)
-                else:
+                if not (transient or self.attempted.is_set()):
                     raise UserError(str(error)) from None
+                self._on_failure(str(error))
+                if not transient:
+                    await asyncio.sleep(_RETRY_SECONDS)
 
     async def stay_subscribed(self) -> None:
         """Subscribe to the needed topics whenever the connection opens or ``update_subscriptions`` is
