@@ -128,6 +128,7 @@ ROWS = "a;1;4\nb;2;5,5\nc;4;1\n"
     [
         ROWS + "Total;7;10,5\nMean;2,33;3,5\n",
         ROWS + "Suma;7;\n",
+        ROWS + "Total;7;10,5\nMedian;2;4\n",
         "a;1;-1,1\nb;2;0,4\nc;4;0,7\nTotal;7;0\n",
         "a;1;4\nSubtotal;1;4\nb;2;5\nc;4;1\nSubtotal;6;6\nTotal;7;10\n",
         "a;1;10\nb;2;20\nc;3;30\n",
@@ -142,6 +143,21 @@ def test_an_agent_that_is_named_like_a_total_needs_a_graph(tmp_path):
     with pytest.raises(ScenarioError, match=r'line 3 \("Suma"\) is named like a total.*a graph with it'):
         list_agents(tmp_path, rows)
     assert list_agents(tmp_path, rows, topology={"edges": [["a", "Suma"]]}) == {"a", "Suma"}
+
+
+@pytest.mark.parametrize(("row", "wanted"), [("Median;7;10,5", "medians"), ("Suma;2;4", "sums or means")])
+def test_a_summary_must_have_the_numbers_that_its_name_promises(row, wanted, tmp_path):
+    with pytest.raises(ScenarioError, match=f"line 5 .* does not have the {wanted} of the rows above it"):
+        list_agents(tmp_path, ROWS + row)
+
+
+@pytest.mark.parametrize("rule", ["|---|--:|", "|-|:-:|"])
+@pytest.mark.parametrize("total", ["**Total** | 7", "**Total** | **7**", "*Total* | ***7***"])
+def test_the_marks_of_a_markdown_table_are_no_data(rule, total, tmp_path):
+    (tmp_path / "t.md").write_text(f"| **agent** | x |\n{rule}\n| a* | 3 |\n| b | **4** |\n| {total} |\n")
+    mechanism = {"agent": "tests.runner.arrays.agents:echo"}
+    loaded = scenario_from_arguments({"utilities": {"file": str(tmp_path / "t.md")}, "mechanism": mechanism})
+    assert {loaded.nodes[i]: own["value"] for i, own in loaded.private.items()} == {"a*": 3, "b": 4}
 
 
 def test_sums_under_another_name_are_refused_in_the_last_row(tmp_path):

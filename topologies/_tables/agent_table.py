@@ -418,7 +418,7 @@ def build_agent_rows(
         if normalise_name(label) not in names and (SUMMARY_LABEL_PATTERN.fullmatch(label) or footnote):
             named = f"{place} ({format_for_error(label)})"
             if agent is not None and not has_nodes:
-                require_summary(named, values, agents_cells, group_start, key)
+                require_summary(named, label, values, agents_cells, group_start, key)
             notes.append(f"{named} is left out")
             group_start = len(rows)
         elif agent is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import statistics
 from collections.abc import Iterator, Mapping, Sequence
 
 from vicinal.interface.errors import invalid
@@ -15,17 +16,19 @@ _ROUNDING = 0.02  # A spreadsheet saves a summary as it displays it. The share i
 _MIN_SUMMED_ROWS = 3  # the third of 1, 2, 3 is a sum by chance
 
 
-def require_summary(place: str, row: Row, above: Sequence[Row], group_start: int, key: str) -> None:
-    """Raise ``Invalid`` unless the numbers of a row that is called "Total" or the like are sums or means.
-
-    They may be those of all rows above it, or of those from ``group_start`` on.
+def require_summary(
+    place: str, label: str, row: Row, above: Sequence[Row], group_start: int, key: str
+) -> None:
+    """Raise ``Invalid`` unless a row that is called "Total" or the like has sums or means, or medians if it
+    is called so. They may be those of all rows above it, or of those from ``group_start`` on.
     """
+    fits, wanted = (_is_median, "medians") if "median" in label.lower() else (_sums_up, "sums or means")
     for start in (group_start, 0):
         rows = [*above[start:], row]
         for mark in _list_decimal_marks(row):
-            if all(_sums_up(last, others) for *others, last in _list_numeric_columns(rows, mark)):
+            if all(others and fits(last, others) for *others, last in _list_numeric_columns(rows, mark)):
                 return
-    got = f"{place} is named like a total, but does not sum up the rows above it"
+    got = f"{place} is named like a total, but does not have the {wanted} of the rows above it"
     raise invalid(
         key, got, "no such row if it is a total; if it is an agent, another name, or a graph with it"
     )
@@ -50,7 +53,11 @@ def _ends_with_leap(column: Sequence[float]) -> bool:
 
 
 def _sums_up(number: float, others: Sequence[float]) -> bool:
-    return bool(others) and any(_is_sum(number * k, others, _ROUNDING) for k in (1, len(others)))
+    return any(_is_sum(number * k, others, _ROUNDING) for k in (1, len(others)))
+
+
+def _is_median(number: float, others: Sequence[float]) -> bool:
+    return math.isclose(number, statistics.median(others), rel_tol=_ROUNDING)
 
 
 def _is_sum(number: float, terms: Sequence[float], tolerance: float = 1e-9) -> bool:
