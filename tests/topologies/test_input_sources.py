@@ -36,6 +36,16 @@ def holds_anyway(net):
 """,
     "cars.csv": "agent,device,energy,power\ncar,vehicle,8,7\nvan,vehicle,12,11\n",
     "homes.csv": "agent,device,energy,power\ncar,vehicle,8,7\ncar,load,,1\nvan,vehicle,12,11\n",
+    "typed_rule.py": """
+from vicinal.mechanisms import DirectMechanism
+
+class Rule(DirectMechanism[dict]):
+    def protocol(self, agent, row, routes):
+        yield
+
+    def utility(self, agent, row, allocation):
+        return 0.0
+""",
     "numbers.csv": "agent,value\n0,1\n1,2\n",
     "cities.csv": "agent,theta,sigma\nKöln,-0.5,10\nBonn,-1,12\n",
     "weights.csv": "agent,w\ncar,1\nvan,2\n",
@@ -267,6 +277,13 @@ COMBINATIONS = {
         {"environment": {"values": {0: {"choice": "b"}}}},
         {"environment.values.0": {"choice": "b", "w": 2}},
     ),
+    "own row beside a table": (
+        ON_PAIR
+        | {"mechanism": {"name": "typed_rule:Rule"}, "utilities": {"file": "cars.csv"}}
+        | {"environment": {"values": {"car": {"device": "bike"}}}},
+        {},
+        {"environment.values.car": {"device": "bike", "energy": 8}},
+    ),
     "function without rules": (
         own_scenario("echo", rules={"k": 1}),
         {"agent": "echo"},
@@ -405,6 +422,35 @@ def test_a_given_function_must_meet_the_scenarios_answer(own):
     assert [check.name for check in result.checks if check.verdict == "fail"] == ["expected"]
 
 
+@pytest.mark.parametrize(
+    ("stated", "given", "combined"),
+    [
+        ({"k": 1}, {1: 2}, {"k": 1, 1: 2}),
+        ({"k": 1, "j": 0}, {1: 2, "1": 3, "k": 4}, {"k": 4, "j": 0, 1: 2, "1": 3}),
+        ({1: 1, (2, 3): 2}, {"k": 3}, {1: 1, (2, 3): 2, "k": 3}),
+        ({1: 1, (2, 3): 2}, {1: 5, 7: 8}, {1: 5, (2, 3): 2, 7: 8}),
+        ({"w": {"0": 1, "1": 2}}, {"w": {0: 3, 1: 4}}, {"w": {0: 3, 1: 4}}),
+        *(({key: "a", "w": 1}, {key: "b"}, {key: "b", "w": 1}) for key in ("device", "file", "family")),
+        ({"m": {"family": "a", "w": 1}}, {"m": {"family": "b"}}, {"m": {"family": "b", "w": 1}}),
+    ],
+    ids=str,
+)
+def test_rules_and_inputs_of_own_code_are_amended_whatever_their_keys(stated, given, combined):
+    def read_all(config):
+        yield vicinal.Say(0)
+        return config.private, {key: x for key, x in config.rules.items() if key != "stopping"}
+
+    source = own_scenario("echo", {"environment": {"values": {"0": stated, "1": 0}}}, rules=stated)
+    arguments = {"rules": given, "environment": {"values": {0: given}}}
+    result = vicinal.run(source, read_all, **arguments, lockstep=True, out=False)
+    assert result.values[0] == (combined, combined)
+
+
+def test_two_arguments_join_inputs_whose_keys_are_no_text(own):
+    arguments = {"private": {0: {1: 1}, 1: 0}, "environment": {"values": {0: {2: 9}}}}
+    assert vicinal.run([(0, 1)], own.echo, **arguments, lockstep=True, out=False).values[0] == {1: 1, 2: 9}
+
+
 def test_a_key_that_the_new_function_cannot_have_is_refused():
     with pytest.raises(ScenarioError, match=r"mechanism\.links: unknown key"):
         load(own_scenario("echo", links={"loss": 0.5}), agent="tell")
@@ -513,6 +559,16 @@ def test_overrides_win_over_the_file(sections, overrides, key, value):
     for loaded in (load_scenario(write(sections), overrides), load(sections, overrides=overrides)):
         assert contains(read(loaded, key), value)
         assert not list_unused(loaded.notes)
+
+
+@pytest.mark.parametrize("sections", [own_scenario("echo"), {"environment": {"kind": "consensus"}}], ids=str)
+@pytest.mark.parametrize("value", ["[5, 6]", "5"])
+def test_an_override_of_all_rows_must_name_the_agents(sections, value):
+    source = write(sections | RING)
+    with pytest.raises(ScenarioError, match=rf"values: got {re.escape(value)} .*an entry for each agent"):
+        load_scenario(source, [f"environment.values={value}"])
+    loaded = load_scenario(source, ["environment.values={0=5, 1=6}"])
+    assert np.ravel([*read(loaded, "environment.values").values()]).tolist() == [5, 6]
 
 
 @pytest.mark.parametrize("utilities", [None, "cars.csv"])

@@ -31,7 +31,7 @@ class StatedEntries:
     Attributes:
         replaces_rows: whether an override has given the whole table.
     Raises:
-        Invalid: if the scenario states a distribution beside the file.
+        Invalid: if the scenario states a distribution beside the file, or an override gives no table.
     """
 
     def __init__(self, data: dict[str, Any], key: str, origins: Mapping[str, str]) -> None:
@@ -49,6 +49,8 @@ class StatedEntries:
             self.replaces_rows, self._is_file_later = key in origins, "utilities.file" in origins
         if not (self._stated is None or is_table(self._stated) or self.replaces_rows or self._is_file_later):
             raise invalid(key, f"{format_got(self._stated)} beside utilities.file", "only one of the two")
+        if self.replaces_rows and not isinstance(self._stated, dict):
+            raise invalid(key, format_got(self._stated), "a table with an entry for each agent, by its name")
 
     @property
     def agents(self) -> list[str]:
@@ -56,18 +58,18 @@ class StatedEntries:
         overridden = (split_key(key)[len(self._path)].partition("[")[0] for key in self._overridden)
         return [*(self._stated if is_table(self._stated) else ()), *overridden]
 
-    def amend(self, rows: dict[str, Any], nodes: Mapping[str, Hashable]) -> dict[str, Any]:
+    def amend(self, rows: dict[str, Any], nodes: Mapping[str, Hashable], *, is_own: bool) -> dict[str, Any]:
         """Return the file's rows with these entries. Agents that the file lacks join the others."""
         stated = index_by_id(self._stated, nodes)
         if self.replaces_rows:
             self._amended.add(format_key_path(self._path))
-            rows = stated if isinstance(stated, dict) else {}
+            rows = stated
         elif is_table(stated):
             for agent, entry in stated.items():
                 if agent in rows and self._is_file_later:
-                    rows[agent] = merge(entry, rows[agent])
+                    rows[agent] = merge(entry, rows[agent], is_own=is_own)
                 else:
-                    rows[agent] = merge(rows.get(agent), entry)
+                    rows[agent] = merge(rows.get(agent), entry, is_own=is_own)
                     names = [[name] for name in entry] if is_table(entry) else [[]]
                     self._amended.update(format_key_path((*self._path, agent, *x)) for x in names)
         ids = {str(node): agent for agent, node in nodes.items()} if self._overridden else {}

@@ -27,7 +27,7 @@ def inherit_settings(data: Mapping[str, Any], given: dict[str, Any]) -> dict[str
         inherited = stated
     else:
         return given
-    return inherited | {key: merge_entries(inherited.get(key), value) for key, value in given.items()}
+    return inherited | {k: merge_entries(inherited.get(k), x, is_own=k == "rules") for k, x in given.items()}
 
 
 def _names_function(section: Mapping[str, Any]) -> bool:
