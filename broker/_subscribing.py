@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_name_list
 from vicinal.broker.transport import NotPermitted
 
 if TYPE_CHECKING:
@@ -41,9 +42,7 @@ async def subscribe_in_batches(
 def _describe_refusal(address: Address, topics: Sequence[str], refused: Sequence[str]) -> str:
     """Describe refused subscriptions. MQTT 3.1.1 has one code for a missing permission and for a limit."""
     user = "an anonymous user" if address.user is None else f"user {address.user!r}"
-    forbidden = f"{user} may not subscribe to {', '.join(refused[:_MAX_NAMED_TOPICS])}"
-    if len(refused) > _MAX_NAMED_TOPICS:
-        forbidden += f" and {len(refused) - _MAX_NAMED_TOPICS:,} more"
+    forbidden = f"{user} may not subscribe to {format_name_list(refused, _MAX_NAMED_TOPICS)}"
     granted = len(topics) - len(refused)
     if not granted:
         return f"{address}: {forbidden}"

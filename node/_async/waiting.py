@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from vicinal._base.spelling import format_count
+from vicinal._base.spelling import format_count, format_name_list
 from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 _MAX_NAMED_AGENTS = 20  # of those that wait at the same line
@@ -58,5 +58,5 @@ def _name_waiting(agents: list[str]) -> str:
     if len(agents) == 1:
         return f"agent {agents[0]} waits"
     if len(agents) > _MAX_NAMED_AGENTS:
-        agents = [*agents[:_MAX_NAMED_AGENTS], f"{len(agents) - _MAX_NAMED_AGENTS:,} more"]
+        return f"agents {format_name_list(agents, _MAX_NAMED_AGENTS)} wait"
     return f"agents {', '.join(agents[:-1])} and {agents[-1]} wait"

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_name_list
+
 if TYPE_CHECKING:
     from vicinal.node._process.report_types import Outages
 
@@ -13,11 +15,8 @@ _MAX_NAMED_AGENTS = 5
 
 def describe_outages(outages: Mapping[str, Outages], broker: str) -> str:
     """Return how often and for how long these agents were without their connection to ``broker``."""
-    agents = sorted(outages)
-    names = ", ".join(agents[:_MAX_NAMED_AGENTS])
-    if len(agents) > _MAX_NAMED_AGENTS:
-        names += f" and {len(agents) - _MAX_NAMED_AGENTS:,} more"
-    subject = f"agent {names} lost its" if len(agents) == 1 else f"agents {names} lost their"
+    names = format_name_list(sorted(outages), _MAX_NAMED_AGENTS)
+    subject = f"agent {names} lost its" if len(outages) == 1 else f"agents {names} lost their"
     counts = {count for count, _ in outages.values()}
     durations = {round(seconds, 1) for _, seconds in outages.values()}
     how_often = "once" if counts == {1} else f"{_prefix_of_maximum(len(counts))}{max(counts):,} times"

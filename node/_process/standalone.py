@@ -31,6 +31,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._base.build import describe_build_mismatch
+from vicinal._base.spelling import format_name_list
 from vicinal._base.system.atomic_files import write_file_durably
 from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker import codec, topics
@@ -291,8 +292,7 @@ class StandaloneHost:
         self._new_result.set()
 
     def _print_notice(self, text: str) -> None:
-        first, *others = self._host.outlets
-        sys.stderr.write(f"agent {first}{f' and {len(others)} more' if others else ''}: {text}\n")
+        sys.stderr.write(f"agent {format_name_list([*self._host.outlets], 1)}: {text}\n")
 
     def _create_host(self) -> Host:
         """Create the host. Its agents replay their logs meanwhile, which blocks the event loop."""

@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_name_list
+
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.node._process.connection import ReconnectingConnection
@@ -86,6 +88,5 @@ class WaitNotices:
         names = sorted(awaited - self._outlets.keys())
         if not names:
             return ""
-        more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
-        listed = ", ".join(names[:_MAX_NAMES])
-        return f"waiting for neighbour {listed}{more} in the run {self._run}{self._advice}"
+        listed = format_name_list(names, _MAX_NAMES)
+        return f"waiting for neighbour {listed} in the run {self._run}{self._advice}"

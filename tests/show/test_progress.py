@@ -180,7 +180,7 @@ def test_without_a_terminal_many_suspects_give_one_line_per_second():
     first, second, third = file.getvalue().splitlines()
     assert first == "suspected down: a01 (reported by a00)"
     assert re.fullmatch(
-        r"suspected down: (a\d\d \(reported by a00\); ){4}a\d\d \(reported by a00\) and \d+ more", second
+        r"suspected down: (a\d\d \(reported by a00\), ){4}a\d\d \(reported by a00\) and \d+ more", second
     )
     assert "a02" in second
     assert "a02" not in third

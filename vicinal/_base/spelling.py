@@ -1,12 +1,12 @@
 """Name an option as the user would write it: as a flag on the command line, and as an argument in Python.
 
 A message asks for the spelling while it is built. A finished one may quote the user, and is never rewritten.
-The spelling of a count is here too.
+The spellings of a count and of a list of names are here too.
 """
 
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 # The environment carries this to a command's threads and worker processes.
@@ -65,3 +65,9 @@ def format_count(count: int, noun: str) -> str:
     if noun.endswith("y") and noun[-2] not in "aeou":
         return f"{count:,} {noun[:-1]}ies"
     return f"{count:,} {noun}{'es' if noun.endswith(('s', 'x', 'ch')) else 's'}"
+
+
+def format_name_list(names: Sequence[object], most: int = 8) -> str:
+    """Format a list of names, replacing those beyond the first ``most`` with their count."""
+    rest = len(names) - most
+    return ", ".join(map(str, names[:most])) + (f" and {rest:,} more" if rest > 0 else "")

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.spelling import format_name_list
 from vicinal._base.user_errors import report_unwritable
 from vicinal.errors import UserError
 from vicinal.runner._launch.faults import link_cuts
@@ -71,7 +72,7 @@ def _change_cut_links(path: Path, agents: list[str], *, severed: bool) -> int:
         link_cuts.write_cut_links(folder, after)
     if is_project:
         _write_cuts_to_containers(folder, {agent for link in (*before, *after) for agent in link}, after)
-    listed = _abbreviate_names([f"{i} to {j}" for i, j in sorted(after)])
+    listed = format_name_list([f"{i} to {j}" for i, j in sorted(after)])
     sys.stdout.write(f"{folder}: cut links: {listed or 'none'}\n")
     return 0
 
@@ -81,13 +82,13 @@ def _require_neighbours(folder: Path, agents: list[str], neighbours: Mapping[str
     for agent in agents:
         if agent not in neighbours:
             raise UserError(
-                f"{folder}: has no agent {agent!r}; expected one of {_abbreviate_names(sorted(neighbours))}"
+                f"{folder}: has no agent {agent!r}; expected one of {format_name_list(sorted(neighbours))}"
             )
     first, second = agents[:2]
     if second not in neighbours[first]:
         raise UserError(
             f"{folder}: {first} and {second} are not neighbours; expected {first} and one of "
-            f"{_abbreviate_names(sorted(neighbours[first]))}"
+            f"{format_name_list(sorted(neighbours[first]))}"
         )
 
 
@@ -153,7 +154,3 @@ def _service_of_agent(project: Path, agent: str) -> str:
         if any(entry["part"]["agent"] == agent for entry in json.loads(path.read_bytes())["agents"]):
             return path.stem
     raise UserError(f"{project}: no container hosts {agent}; regenerate the project with `vicinal compose`")
-
-
-def _abbreviate_names(names: list[str]) -> str:
-    return ", ".join(names[:8]) + (" ..." if len(names) > 8 else "")

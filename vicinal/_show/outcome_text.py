@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.spelling import format_name_list
 from vicinal._results.judge.outcome_table import tabulate_quantities
 from vicinal._results.judge.result import get_units
 from vicinal._results.judge.units import Units, add_unit
@@ -219,8 +220,7 @@ def _format_entries(column: NamedColumn, agent: str, max_entries: int | None) ->
         parts = _format_actions(row)
     else:
         parts = _format_vector(row, max_entries)
-    shown = parts[:max_entries]
-    return ", ".join(shown) + (f" and {len(parts) - len(shown)} more" if shown != parts else "")
+    return format_name_list(parts, len(parts) if max_entries is None else max_entries)
 
 
 def _format_chances(row: Mapping[str, Any]) -> list[str]:

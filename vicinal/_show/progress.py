@@ -372,11 +372,8 @@ class RunProgressDisplay:
         new, recovered = sorted(down - self._printed_down), sorted(self._printed_down - down)
         if new:
             reporters = _reporters_by_suspect(self._suspects)
-            named = [
-                f"{other} (reported by {', '.join(reporters[other][:3])})"
-                for other in new[:_MAX_NAMED_AGENTS]
-            ]
-            self._print_line(f"suspected down: {'; '.join(named)}{_and_more_suffix(new)}")
+            named = [f"{other} (reported by {', '.join(reporters[other][:3])})" for other in new]
+            self._print_line(f"suspected down: {format_name_list(named, _MAX_NAMED_AGENTS)}")
         if recovered:
             self._print_line(f"responding again: {format_name_list(recovered, _MAX_NAMED_AGENTS)}")
         self._printed_down, self._down_printed_at = frozenset(down), now
@@ -410,11 +407,6 @@ def _reporters_by_suspect(by_agent: Mapping[str, Mapping[str, object]]) -> dict[
         for other in others:
             named.setdefault(other, []).append(agent)
     return named
-
-
-def _and_more_suffix(others: Collection[str]) -> str:
-    """Return the suffix " and N more" for a truncated list of agents, or ""."""
-    return f" and {len(others) - _MAX_NAMED_AGENTS} more" if len(others) > _MAX_NAMED_AGENTS else ""
 
 
 def _move_count(counter: Counter[T], before: T, after: T) -> None:

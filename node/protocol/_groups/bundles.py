@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.spelling import format_name_list
 from vicinal.broker import codec
 from vicinal.node.protocol._stepping.validation import Rejection, describe_rejection
 from vicinal.node.protocol.protocol import Say
@@ -34,10 +35,8 @@ class UserBundle(Say):
         sizes: Counter[AgentId] = Counter()
         for i, body in messages:
             sizes[i] += len(codec.pack(body, typed_arrays=True))
-        longest = sizes.most_common(_MAX_NAMED_SENDERS)
-        senders = ", ".join(f"agent {i} ({size:,} bytes)" for i, size in longest)
-        if len(sizes) > len(longest):
-            senders += f" and {len(sizes) - len(longest):,} more"
+        longest_first = [f"agent {i} ({size:,} bytes)" for i, size in sizes.most_common()]
+        senders = format_name_list(longest_first, _MAX_NAMED_SENDERS)
         return (
             f"round {round_}: the messages of {senders} leave {host} as one message: {error}. "
             'With broker.connections = "host", each travels alone'

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
+from vicinal._base.spelling import format_name_list
 from vicinal._base.system import children
 from vicinal._base.system.blas_threads import ONE_THREAD_ENVIRONMENT
 from vicinal._base.system.thread_limit import OUT_OF_THREADS, is_out_of_threads
@@ -172,11 +173,11 @@ class RecorderProcess:
         if self._closed is None:
             return
         if agents_have_begun and (missing := self._closed.get("missing")):
-            names = ", ".join(missing[:8]) + (" ..." if len(missing) > 8 else "")
+            names = format_name_list(missing)
             text = f"the record is incomplete: the last batch of {names} did not arrive"
             self._warn(Notice("incomplete-record", text))
         if lost := self._closed.get("lost"):
-            names = ", ".join(list(lost)[:8]) + (" ..." if len(lost) > 8 else "")
+            names = format_name_list(list(lost))
             text = (
                 f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; buffers "
                 "overflowed while the recorder could not be reached"
