@@ -51,6 +51,29 @@ def test_push_sum_runs_where_acceleration_cannot(graph, keys):
     assert (result.passed, result.primitive) == (True, "ratio")
 
 
+@pytest.mark.parametrize("keys", [{"accelerate": True}, {"rho": 0.8}, {"rho": 0}])
+@pytest.mark.parametrize("graph", [nx.path_graph(4), nx.star_graph(8)], ids=["path", "star"])
+def test_asking_for_acceleration_selects_the_primitive_that_has_it(graph, keys):
+    result = average(graph, **keys)
+    assert (result.passed, result.primitive) == (True, "metropolis")
+    assert result.values == average(graph, primitive="metropolis", **keys).values
+
+
+@pytest.mark.parametrize(
+    ("overrides", "message"),
+    [
+        ({"mechanism.f": 1}, "mechanism.f: got 1.* needs the primitive trimmed"),
+        ({"privacy.sums": "masked"}, 'mechanism.primitive: missing; expected "tree"'),
+        ({"mechanism.rho": 0.5, "synchrony.mode": "free"}, '"rounds", which metropolis needs'),
+    ],
+    ids=["f", "masked", "asynchronous"],
+)
+def test_no_refusal_quotes_a_primitive_that_was_not_stated(overrides, message):
+    with pytest.raises(vicinal.ScenarioError, match=message) as refusal:
+        average(nx.path_graph(4), overrides)
+    assert "primitive =" not in str(refusal.value)
+
+
 def test_a_mean_reaches_a_tolerance_near_rounding():
     result = average(nx.balanced_tree(2, 4), {"stopping.tolerance": 1e-12})
     mean = np.random.default_rng(0).random(31).mean()

@@ -25,7 +25,9 @@ class ConsensusMasking(MaskingSupport):
     def check_settings(self, scenario: Scenario) -> None:
         if (primitive := scenario.mechanism.primitive) != "tree":
             reason = "only its sum can be masked; divide it by the number of agents for an average"
-            raise masking_conflict("mechanism.primitive", format_got(primitive), '"tree"', reason)
+            is_stated = "primitive" in scenario.mechanism.model_fields_set
+            got = format_got(primitive) if is_stated else "missing"
+            raise masking_conflict("mechanism.primitive", got, '"tree"', reason)
 
     def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
         for agent, private_input in typed_inputs(private).items():
