@@ -115,6 +115,21 @@ async def test_no_change_ends_the_encryption_by_omission(make_garage):
         assert load_network(garage.file).awaits_keys == awaits_keys
 
 
+@pytest.mark.parametrize(
+    ("options", "note"), [((), "agents start only after"), (("--no-keys",), "links are not encrypted")]
+)
+async def test_the_digest_tells_awaited_keys_from_unwanted_ones(make_garage, capsys, options, note):
+    garage = make_garage(options=options)
+    capsys.readouterr()
+    assert main(["network", "digest", str(garage.file)]) == 0
+    (line,) = capsys.readouterr().err.splitlines()
+    assert note in line
+    assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0
+    capsys.readouterr()
+    assert main(["network", "digest", str(garage.file)]) == 0
+    assert not capsys.readouterr().err
+
+
 async def test_no_keys_contradicts_a_file_with_keys(make_garage, capsys):
     garage = make_garage()
     assert await garage.change("set-keys", *draw_keys(garage, "abc")) == 0

@@ -149,10 +149,12 @@ def main(arguments: argparse.Namespace) -> int:
     elif arguments.action == "digest":
         from vicinal._standing.operator.network_folder import read_editable_network
 
-        config = read_editable_network(arguments.file)[0].config
-        if config.keys is None:
+        network, _ = read_editable_network(arguments.file)
+        if network.awaits_keys:
+            _note(f"note: {arguments.file} has no keys yet, so agents start only after network set-keys")
+        elif network.config.keys is None:
             _note(f"note: {arguments.file} has no [keys], so its links are not encrypted")
-        _print([config.full_digest()])
+        _print([network.config.full_digest()])
     elif arguments.action == "broker":
         reload = asyncio.Event()
         serving = broker_supervisor.serve_network_broker(
