@@ -1,8 +1,10 @@
 """Nothing is invented, and no sign or order is guessed. Each failure's advice is followed."""
 
 import json
+import re
 import tomllib
 
+import networkx as nx
 import pytest
 
 import vicinal
@@ -223,6 +225,39 @@ def test_a_game_counts_its_players_in_the_stated_order(tmp_path):
     result = run(*problem, environment=game | {"order": ["newcomer", "firm"]}, out=tmp_path / "run")
     assert result.payoffs == pytest.approx({"newcomer": 2, "firm": 6})
     assert run(tmp_path / "run/resolved.json").payoffs == result.payoffs
+
+
+@pytest.mark.parametrize("source", ["call", "scenario", "graph file"])
+@pytest.mark.parametrize(
+    "names",
+    [["Zed Co", "Acme & Sons"], ["Zoe", "Émile"], ['Zed "Z" Co ' * 4 + "Ltd", "Acme " * 9 + "Ltd"]],
+    ids=["spaces", "accent", "long"],
+)
+def test_both_suggested_orders_have_the_users_names_and_can_be_pasted(tmp_path, names, source):
+    player = {"types": ["t"], "prior": [1], "actions": ["x", "y"], "rewards": [[[[0.5, 1], [0, 0.5]]]]}
+    game = {"kind": "typed-game", "players": dict.fromkeys(names, player), "stages": 1}
+    problem, given = ([tuple(names)], "dynamic-game"), {"environment": game}
+    if source != "call":
+        nx.write_graphml(nx.Graph([names]), tmp_path / "firms.graphml")
+        topology = {"edges": [names]} if source == "scenario" else {"file": "firms.graphml"}
+        (file := tmp_path / "game.json").write_text(json.dumps({"topology": topology, **given}))
+        problem, given = (file,), {}
+    with pytest.raises(ScenarioError, match=r"environment\.order: missing") as refusal:
+        run(*problem, **given)
+    orders = re.search(r"(\[.*\]) as they are listed, or (\[.*\])", str(refusal.value)).groups()
+    assert list(map(json.loads, orders)) == [names, names[::-1]]
+    for order in orders:
+        result = run(*problem, **given, overrides=f"environment.order={order}")
+        played = {row["agent"]: row["action"] for row in result.equilibrium if row["probability"] == 1}
+        assert played == dict(zip(json.loads(order), "xy", strict=True))
+
+
+@pytest.mark.parametrize("labels", [{"z": "Zed", "a": "Acme"}, {"z": "A firm", "a": "A firm"}])
+def test_a_suggested_order_has_no_label_that_a_scenario_would_refuse(labels):
+    player = {"types": ["t"], "prior": [1], "actions": ["x", "y"], "rewards": [[[[0.5, 1], [0, 0.5]]]]}
+    game = {"kind": "typed-game", "players": {"z": player, "a": player}, "stages": 1}
+    with pytest.raises(ScenarioError, match=r'\["z", "a"\] as they are listed'):
+        run([("z", "a")], "dynamic-game", environment=game, overrides={"topology.labels": labels})
 
 
 def test_a_stored_game_keeps_its_order(tmp_path):

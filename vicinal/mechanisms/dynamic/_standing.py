@@ -39,7 +39,7 @@ class DynamicGameAdapter(StandingAdapter):
 
     def require_clear_settings(self) -> None:
         if isinstance(self.spec.environment, TypedGameSection):
-            require_stated_order(self.spec.environment)
+            require_stated_order(self.spec.environment, {})  # a network file has only ids
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         private_input, section = self._placeholders[member], self.spec.environment
