@@ -22,13 +22,14 @@ from vicinal.mechanisms.network._protocol.agent import protocol
 from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.fallback import PriceRuleFallback
 from vicinal.mechanisms.network._protocol.prices.stiffness import Stiffness
 from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.mechanisms.network._protocol.strategies import DeviatingTaker
 from vicinal.node.utilities._valuations import LogValuation
 from vicinal.topologies import load_scenario
 
-ADAPTIVE = PriceDynamics("adaptive", start=0.0, corners=True)
+ADAPTIVE = PriceDynamics("adaptive", start=0.0)
 FROM_THE_START = {"mechanism.prices": "adaptive"}
 SCENARIOS = ("network-corn-5", "network-multicast-9", "network-microgrid-7")
 
@@ -180,7 +181,7 @@ def test_a_snapshot_restores_the_step_sizes(kind):
 @pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_crashes_after_the_fallback_change_no_bit_and_exceed_no_capacity(monkeypatch, name):
-    monkeypatch.setattr(protocol, "_CORNER_STALL_UPDATES", 1)
+    monkeypatch.setattr(protocol, "PriceRuleFallback", lambda: PriceRuleFallback(patience=1))
     scenario = load_scenario(name, ["stopping.max_rounds=20", "stopping.tolerance=1e-14"])
     parts = scenario.parts("test")
     restored = []

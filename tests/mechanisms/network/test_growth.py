@@ -86,7 +86,7 @@ def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums
 
 
 def test_a_price_converges_although_demand_is_steeper_than_reported():
-    price = ConstraintPrice(PriceDynamics(start=0.0, corners=True), 4.0)
+    price = ConstraintPrice(PriceDynamics(start=0.0), 4.0)
     # The price changes direction in every second update, and converges only after its step size has been
     # halved twice.
     for _ in range(400):
@@ -95,7 +95,7 @@ def test_a_price_converges_although_demand_is_steeper_than_reported():
 
 
 def test_a_constant_excess_does_not_shorten_the_step():
-    price = ConstraintPrice(PriceDynamics(start=0.0, corners=True), 4.0)
+    price = ConstraintPrice(PriceDynamics(start=0.0), 4.0)
     for _ in range(200):
         announced = price.announce()
         price.update(5.0, 1.0, 1.0)

@@ -14,6 +14,7 @@ from vicinal._studies.simulate.instances import (
     ASYNC_TOPOLOGIES,
     TOPOLOGIES,
     ReferenceRun,
+    build_instance,
     mechanisms_for_topology,
 )
 from vicinal.broker.virtual import DEFAULT_DELAY
@@ -210,3 +211,15 @@ def test_the_deadline_allows_for_suspicions_slow_agents_and_a_slow_machine():
     slow = make_timed_case(slow=SLOW)
     work = cases.CPU_WORK_MARGIN * 100 * 7 * slow.create_cpu_model().mean
     assert allowed(slow) == 100 * ROUND_TRIP + work + cases.RECOVERY_PHASES * 2 * 2.0
+
+
+@pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
+def test_random_link_problems_have_the_rules_of_a_plain_run(mechanism):
+    plain = load_scenario("network-microgrid-7").rules
+    configs = [next(iter(build_instance("small", mechanism, k).parts.values())) for k in range(6)]
+    price_takers = [config for config in configs if config.rules["dynamics"]["rule"] != "strategic"]
+    assert price_takers
+    for config in price_takers:
+        assert all(config.rules[key] == plain[key] for key in ("corners", "relative", "eta", "xi", "zeta"))
+        assert config.rules["dynamics"]["start"] == plain["dynamics"]["start"]
+        assert config.private.get("floor", 0.0) == 0.0

@@ -24,8 +24,13 @@ from vicinal.mechanisms.network._protocol.schema import (
     network_rules,
 )
 from vicinal.mechanisms.network._scenario import link_network
-from vicinal.mechanisms.network._scenario.rules import BALANCE_OPTIONS, MAX_STEP_BY_PRICE_RULE
-from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection, LinkMechanismSection
+from vicinal.mechanisms.network._scenario.rules import (
+    BALANCE_OPTIONS,
+    MAX_STEP_BY_PRICE_RULE,
+    add_default_floor,
+    build_public_rules,
+)
+from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
     import random
@@ -64,40 +69,33 @@ def sample_network_problem(
 
     is_stepwise = price_rule in MAX_STEP_BY_PRICE_RULE
     may_sum_over_trees = mechanism != "multicast" and is_undirected and not is_stepwise
-    rules = {
-        "mechanism": mechanism,
+    settings = {
+        "name": mechanism,
         "balance": "everywhere" if balances_everywhere else rng.choice(BALANCE_OPTIONS[mechanism][:2]),
-        "eta": 0.02,
-        "xi": 0.02,
-        "zeta": 1.0,
         "exchange": "convergecast" if may_sum_over_trees and len(links) % 2 else "flood",
-        "dynamics": {
-            "rule": price_rule,
-            "kappa": 1.0,
-            "gamma": None,
-            "start": 1.0,
-            "moves": 1 if is_stepwise else 1 + len(links) % 3,
-        },
-        "stopping": {
-            "rule": "proof",
-            "tolerance": 1e-2,
-            "scale": None,
-            "max_rounds": _sample_iteration_limit(len(agents), rng),
-        },
+        "prices": price_rule,
+        "moves": 1 if is_stepwise else 1 + len(links) % 3,
     }
+    spec = Scenario.model_validate(
+        {
+            "name": mechanism,
+            "topology": {"edges": list(graph.edges)},
+            "environment": {"kind": "network"},
+            "mechanism": settings,
+            "stopping": {"tolerance": 1e-2, "max_rounds": _sample_iteration_limit(len(agents), rng)},
+        }
+    )
 
     groups: dict[str, tuple[str, ...]] = {}
     if mechanism == "multicast":
         groups = _split_into_multicast_groups(agents, links)
     elif mechanism == "linear" and is_undirected and not balances_everywhere:
         groups = _sample_public_good(graph, links, rng)
+    network = link_network.LinkNetwork(links, groups, tuple(agents))
     inputs = link_network.private_inputs_from_network(
-        link_network.LinkNetwork(links, groups, tuple(agents)),
-        LinkEnvironmentSection(kind="network"),
-        LinkMechanismSection(name=mechanism, prices=price_rule),  # type: ignore[arg-type]
-        valuations,
+        network, add_default_floor(spec), spec.mechanism, valuations
     )
-    return rules, cast("PrivateInputsByAgent", inputs)
+    return build_public_rules(spec), cast("PrivateInputsByAgent", inputs)
 
 
 def _sample_links(

@@ -62,7 +62,7 @@ class ProgressMonitor:
         self._allows_corners = rules.get("corners", False)
         self._agents = agents
         self._price_rule = rules["dynamics"]["rule"]
-        is_strict = self._allows_corners and self._price_rule in ("fast", "adaptive")
+        is_strict = self._price_rule in ("fast", "adaptive")
         self._progress_ratio = _STRICT_PROGRESS_RATIO if is_strict else PROGRESS_RATIO
         # The gap includes the value of each link's unused capacity, whose rounding error is proportional to
         # the link's load and so to its number of users. BARE is enough only for links with few users.

@@ -127,7 +127,7 @@ class OffsetPrices:
         residual = max(abs(demands[i] - mean) for i in self._members)
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
-            drifting = self._dynamics.corners and moves_in_same_direction(self._before, self._offsets, new)
+            drifting = moves_in_same_direction(self._before, self._offsets, new)
             stalled = self._safeguard.detect_stall(
                 residual, EXCESS_DEMAND_NOISE * max(map(abs, demands.values())), drifting=drifting
             )

@@ -109,7 +109,6 @@ class MulticastNewtonIteration(NewtonIteration[MulticastLinkReport, ReceiverPric
     """The Newton iteration for multicast prices."""
 
     unpack = staticmethod(MulticastLinkReport.unpack)
-    rescale = False
 
     def dual_value(self, found: Mapping[str, MulticastLinkReport]) -> float:
         """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
@@ -141,7 +140,7 @@ class MulticastNewtonIteration(NewtonIteration[MulticastLinkReport, ReceiverPric
             )
             for i, r in sorted(receivers.items())
         }
-        prices = (_minimise_rescaled if self.rescale else minimise_multicast_dual)(curvatures, links)
+        prices = _minimise_rescaled(curvatures, links)
         decreases: list[float] = []
         new_price_terms: dict[AgentId, list[float]] = {i: [] for i in curvatures}
         for name, report in accepted.items():
@@ -205,7 +204,6 @@ class MulticastNewtonTaker(PriceTaker):
             self._prices[name] = dict(sorted(start.items()))
         self._next_prices = self._prices
         self._path = MulticastNewtonIteration()
-        self._path.rescale = contract.corners
 
     def announce(self, guess: float) -> dict[str, Quote]:
         """Return this round's message for each of the agent's links.
