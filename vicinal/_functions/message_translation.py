@@ -163,23 +163,30 @@ class MessageTranslator:
         return heard
 
     def _address_direct(self, messages: Mapping[Any, Any]) -> dict[str, Any]:
-        ids = self._addressees
+        ids = self.nodes.ids
         pack = self.packer.pack
         try:
-            return {
+            packed = {
                 ids[node]: body if type(body) is float and abs(body) < ORDINARY_LIMIT else pack(body)
                 for node, body in messages.items()
-                if body is not None or node in ids or node not in self.nodes.ids
             }
         except KeyError as error:
             raise self._refuse_addressee(error.args[0]) from None
+        for agent in self._unaddressable.intersection(packed):
+            if messages[node := self.nodes.by_id[agent]] is not None:
+                raise self._refuse_addressee(node)
+            del packed[agent]
+        return packed
 
     @cached_property
-    def _addressees(self) -> dict[Any, str]:
-        """Node -> id, for the neighbours that listen, or that would if they had not failed."""
+    def _unaddressable(self) -> set[str]:
+        """The ids that the agent knows but cannot send to: its own, and those of senders that do not listen.
+
+        A neighbour that has failed is not among them.
+        """
         config = self._config
         ids = {*config.heard_by, *config.absent, *(config.hears if config.free else ())}
-        return {node: agent for agent, node in self.nodes.by_id.items() if agent in ids}
+        return self.nodes.by_id.keys() - ids
 
     def _refuse_addressee(self, node: object) -> ValueError:
         if node == self.config.agent:
