@@ -571,6 +571,26 @@ def test_an_override_of_all_rows_must_name_the_agents(sections, value):
     assert np.ravel([*read(loaded, "environment.values").values()]).tolist() == [5, 6]
 
 
+@pytest.mark.parametrize("source", ["scenario", "environment", "private"])
+@pytest.mark.parametrize(("file", "whole"), [("scores.csv", [1, 6]), ("weights.csv", 5)])
+def test_a_table_cannot_amend_a_row_that_has_no_names(source, file, whole):
+    def read_car(entry):
+        sections = own_scenario("echo", ON_PAIR | {"utilities": {"file": file}})
+        given = (
+            {"private": {"car": entry}}
+            if source == "private"
+            else {"environment": {"values": {"car": entry}}}
+        )
+        loaded = load(sections | given) if source == "scenario" else load(sections, **given)
+        return read(loaded, "environment.values.car")
+
+    with pytest.raises(
+        ScenarioError, match=r'values\.car: got \{"p": 1\}.*expected the whole input in that form'
+    ):
+        read_car({"p": 1})
+    assert read_car(whole) == whole
+
+
 @pytest.mark.parametrize("utilities", [None, "cars.csv"])
 @pytest.mark.parametrize("key", ["environment.agents.car.energy", "environment.agents.car.departure"])
 def test_an_invalid_override_is_refused_by_its_own_name(key, utilities):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface.errors import format_got, format_key_path, invalid
+from vicinal.interface.errors import format_for_error, format_got, format_key_path, invalid
 from vicinal.topologies._loading.node_names import index_by_id
 from vicinal.topologies._sections.key_paths import (
     find_place,
@@ -69,6 +69,8 @@ class StatedEntries:
                 if agent in rows and self._is_file_later:
                     rows[agent] = merge(entry, rows[agent], is_own=is_own)
                 else:
+                    if is_own and agent in rows:
+                        self._require_named_entries(agent, rows[agent], entry)
                     rows[agent] = merge(rows.get(agent), entry, is_own=is_own)
                     names = [[name] for name in entry] if is_table(entry) else [[]]
                     self._amended.update(format_key_path((*self._path, agent, *x)) for x in names)
@@ -79,6 +81,13 @@ class StatedEntries:
             place.container[place.path[-1]] = value
             self._restored[format_key_path((*self._path, *place.path))] = self._origins[key]
         return rows
+
+    def _require_named_entries(self, agent: str, row: object, entry: object) -> None:
+        """Raise ``Invalid`` if a table should amend a row that has no names, and so would replace it."""
+        if is_table(entry) and entry and not isinstance(row, Mapping):
+            got = f"{format_got(entry)}, but utilities.file gives {format_for_error(row)}, which has no names"
+            expected = "the whole input in that form, or no row for this agent in the file"
+            raise invalid(format_key_path((*self._path, agent)), got, expected)
 
     def locate(self, places: Mapping[str, str]) -> dict[str, str]:
         """Return the origin of each key of the amended rows, given their ``places`` in the file."""
