@@ -151,13 +151,15 @@ def test_a_summary_must_have_the_numbers_that_its_name_promises(row, wanted, tmp
         list_agents(tmp_path, ROWS + row)
 
 
+@pytest.mark.parametrize("title", ["", "Loads of May\n\n"])
 @pytest.mark.parametrize("rule", ["|---|--:|", "|-|:-:|"])
 @pytest.mark.parametrize("total", ["**Total** | 7", "**Total** | **7**", "*Total* | ***7***"])
-def test_the_marks_of_a_markdown_table_are_no_data(rule, total, tmp_path):
-    (tmp_path / "t.md").write_text(f"| **agent** | x |\n{rule}\n| a* | 3 |\n| b | **4** |\n| {total} |\n")
+def test_the_marks_of_a_markdown_table_are_no_data(title, rule, total, tmp_path):
+    rows = f"| a* | 3 |\n| * b * | **4** |\n| {total} |\n"
+    (tmp_path / "t.md").write_text(f"{title}| **agent** | x |\n{rule}\n{rows}")
     mechanism = {"agent": "tests.runner.arrays.agents:echo"}
     loaded = scenario_from_arguments({"utilities": {"file": str(tmp_path / "t.md")}, "mechanism": mechanism})
-    assert {loaded.nodes[i]: own["value"] for i, own in loaded.private.items()} == {"a*": 3, "b": 4}
+    assert {loaded.nodes[i]: own["value"] for i, own in loaded.private.items()} == {"a*": 3, "* b *": 4}
 
 
 def test_sums_under_another_name_are_refused_in_the_last_row(tmp_path):
