@@ -229,6 +229,7 @@ SMALL_SCORES = "Name,Tea,Gin,Ale\nA,0.02,0.05,0.01\nB,0.04,0.01,0.03\nC,0.01,0.0
         (SCORES, "Points,9,8,4\n", "", "the sums"),
         (SCORES, "Moyenne,2.25,2,1\n", "", "the means"),
         (SCORES, "Moyenne,2.3,2,1\n", "", "the means"),
+        (SCORES + "E,1,1,1\nF,0,0,0\n", "Moyenne,1.66,1.5,0.8333333135\n", "", "the means"),
         (SMALL_SCORES, "Moyenne,0.023,0.02667,0.03333333333\n", "", "the means"),
         ("Name,Mon,Tue\nAda,1,0\nBen,0,1\n", "Suma Rao,1,1\n", "--cells scores", "the sums"),
         (",Mon,Tue\nAda,2,1\nBen,0,2\n", "Cem,1,1\n", "--cells 2=1,1=0.5", "counts"),
