@@ -129,7 +129,7 @@ def test_the_names_in_a_page_exist(page):
 @pytest.mark.parametrize(
     ("wrong", "right"),
     [
-        ("MulticastMechanism(printed=True)", "MulticastContract(printed=True)"),
+        ("MulticastMechanism(zeta=1.0)", "MulticastContract(zeta=1.0)"),
         ("AgentDriver.suspicions", "AgentDriver.suspected_neighbours"),
         ("suspicions()", "suspected_neighbours()"),
         ("stopping.max_round = 3", "stopping.max_rounds = 3"),
