@@ -229,7 +229,7 @@ def test_a_player_whose_name_is_no_id_keeps_its_place(argument):
         return {row["agent"]: row["action"] for row in result.equilibrium if row["probability"] == 1}
 
     assert play("Acme Ltd", "Zed") == {"Acme Ltd": "left", "Zed": "right"}
-    with pytest.raises(vicinal.ScenarioError, match=r'order: missing.*\["zoe", "anna"\] as they are listed'):
+    with pytest.raises(vicinal.ScenarioError, match=r'order: missing.*\["zoë", "anna"\] as they are listed'):
         play("zoë", "anna")
 
 
