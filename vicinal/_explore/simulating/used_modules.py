@@ -10,7 +10,7 @@ from vicinal.node._shared_state.variables import AgentCode
 
 
 def list_used_modules(run: object) -> set[str]:
-    """Return the names of the modules that the code which a run holds, however indirectly, mentions."""
+    """Find all code that can be reached from a run, and return the names of the modules that it uses."""
     # Of a module, only what the code mentions counts. A script's variables hold all that it has imported.
     modules = [module for module in list(sys.modules.values()) if type(module) is ModuleType]
     seen = {id(vars(module)) for module in modules}
