@@ -53,7 +53,7 @@ def simulate(faults: dict[str, Any], megabytes_per_second: float | None, seed: i
     sizes: list[int] = []
     queues = LinkQueues(megabytes_per_second and megabytes_per_second * 1e6 / SCALE, {})
 
-    def send_large_messages(config: object) -> Generator[Say, Any, None]:
+    def send_large_messages(config: object) -> Generator[Say, Any]:
         for _ in range(ROUNDS):
             yield Say(bytes(MESSAGE_BYTES))
             steps.append(network.now)

@@ -23,20 +23,20 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 
-def repeat(config: Any) -> Generator[Say, Any, None]:
+def repeat(config: Any) -> Generator[Say, Any]:
     """Send one number in each round."""
     for _ in range(config.rules["length"]):
         yield Say(1.5)
 
 
-def control(config: Any) -> Generator[Say, Any, None]:
+def control(config: Any) -> Generator[Say, Any]:
     """Send the world's reading to the neighbours, and act, in each step."""
     for _ in range(config.rules["length"]):
         yield Say(config.world.reading)
         yield from config.world.act(0.5)
 
 
-def plant(config: Any) -> Generator[dict[Any, float], Any, None]:
+def plant(config: Any) -> Generator[dict[Any, float], Any]:
     """Give every agent the same reading in each step."""
     while True:
         yield dict.fromkeys(config.agents, 1.0)

@@ -294,7 +294,7 @@ class EmbeddedBroker:
             transport = mqtt.make_transport("gmqtt", probe, secrets.token_hex(8), _ignore_message)
             try:
                 await transport.open(_FIRST_ANSWER_SECONDS + time.monotonic() - began)
-            except (BrokerUnreachable, BrokerRefused):
+            except BrokerUnreachable, BrokerRefused:
                 # Either the server is not ready, or another program has taken the port. In the second case
                 # the server exits and reports it.
                 await asyncio.sleep(_CONNECT_RETRY_SECONDS)

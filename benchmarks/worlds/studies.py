@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterable
 
     # A plant yields the readings by agent and its measurements, and gets the actions by agent.
-    Plant = Generator[tuple[dict[int, Any], dict[str, Any]], Any, None]
+    Plant = Generator[tuple[dict[int, Any], dict[str, Any]], Any]
 
 STEP_SECONDS = 0.02
 

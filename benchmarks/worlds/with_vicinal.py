@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms import AgentConfig, Protocol
 
 
-def world(config: Any) -> Generator[Say, Any, None]:
+def world(config: Any) -> Generator[Say, Any]:
     """Step the study's plant."""
     plant = STUDIES[config.rules["study"]].plant(len(config.agents))
     actions = None

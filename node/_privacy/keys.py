@@ -50,7 +50,7 @@ class SecretKey:
         """Read the output of ``to_pem``, or raise ``ValueError``."""
         try:
             key = serialization.load_pem_private_key(text, password=None)
-        except (ValueError, TypeError, UnsupportedAlgorithm):
+        except ValueError, TypeError, UnsupportedAlgorithm:
             key = None
         if not isinstance(key, X25519PrivateKey):
             raise ValueError("not an X25519 key in PEM format without a password")

@@ -152,7 +152,7 @@ class ReconnectingConnection:
                     raise
                 await asyncio.sleep(pause)
                 pause = min(2.0 * pause, RETRY_DELAY_RANGE[1])
-            except (asyncio.CancelledError, NotPermitted):
+            except asyncio.CancelledError, NotPermitted:
                 await transport.close()
                 raise
             else:

@@ -130,7 +130,7 @@ def complete_in_order(files: Sequence[object]) -> None:
             if id(file) in archives:
                 _divert_if_unused(file)
             _complete(file)
-        except (ValueError, BrokenPipeError):
+        except ValueError, BrokenPipeError:
             continue  # it is closed, here or at its other end
         except Exception as error:
             name = getattr(file, "name", type(file).__name__)

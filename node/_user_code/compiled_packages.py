@@ -59,5 +59,5 @@ def _read_record(record: Path) -> list[str]:
     try:
         with record.open(encoding="utf-8", errors="replace", newline="") as lines:
             return [row[0] for row in csv.reader(lines) if row]
-    except (OSError, csv.Error):
+    except OSError, csv.Error:
         return []

@@ -101,7 +101,7 @@ def is_json_data(value: object) -> bool:
     """Return whether JSON can hold a value."""
     try:
         json.dumps(value, allow_nan=False)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return True
 

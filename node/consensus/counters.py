@@ -13,7 +13,7 @@ NEVER = 2**62
 Snapshot = tuple[int, int, int]
 
 
-def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
+def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, Heard]:
     """Detect a round in which all agents had converged. Use ``together`` to run this stopping rule alongside
     the main protocol, whose convergence it monitors.
 
@@ -57,7 +57,7 @@ def tree_counters(
     children: Sequence[AgentId],
     depth: int,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, None]:
+) -> Generator[Say, Heard]:
     """Detect that all agents have converged, using a known spanning tree. Counts of converged rounds travel
     up the tree, and the root sends down the round in which to stop.
 

@@ -218,7 +218,7 @@ def _find_commitment_fault(
 
 def _flood_for_rounds(
     me: AgentId, record: Record, records: Records, rounds: int, kind: str
-) -> Generator[Say, Heard, None]:
+) -> Generator[Say, Heard]:
     """Flood the agents' commitments or revealed values for a fixed number of rounds, collecting them in
     ``records``.
     """
@@ -229,9 +229,7 @@ def _flood_for_rounds(
     flooding.close()
 
 
-def _flood_indefinitely(
-    me: AgentId, record: Record, records: Records, kind: str
-) -> Generator[Say, Heard, None]:
+def _flood_indefinitely(me: AgentId, record: Record, records: Records, kind: str) -> Generator[Say, Heard]:
     """Flood the agents' records (commitments or revealed values) indefinitely, into ``records``.
     If two different records of one agent arrive, forward both as proof that it equivocated.
 

@@ -23,7 +23,7 @@ class NotRobust(AgentError):
 
 def verify_minimum_degree(
     me: AgentId, neighbours: Sequence[AgentId], liars: int, rounds: int
-) -> Generator[Say, Heard, None]:
+) -> Generator[Say, Heard]:
     """Verify that every agent has at least ``2 f + 1`` neighbours, where f is ``liars``, the number of
     Byzantine agents to tolerate.
 

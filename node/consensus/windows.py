@@ -18,7 +18,7 @@ UNBOUNDED = (math.inf, -math.inf)
 
 def windows(
     diameter: int, tolerance: float | Callable[[], float], resume: Snapshot | None = None
-) -> Generator[Say, Heard, None]:
+) -> Generator[Say, Heard]:
     """Detect when all agents' estimates are within ``tolerance`` of each other. Use ``together`` to run this
     stopping rule alongside the averaging protocol.
 
@@ -69,7 +69,7 @@ def windows(
 
 def asynchronous_windows(
     diameter: int, tolerance: float | Callable[[], float], resume: AsynchronousSnapshot | None = None
-) -> Generator[Say, Heard, None]:
+) -> Generator[Say, Heard]:
     """Detect when asynchronous ratio consensus is within ``tolerance`` of the mean, despite mass in transit.
     Run this rule inside ``in_rounds`` with ``fold=widen``, in the same messages as ``ratio``.
 

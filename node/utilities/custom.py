@@ -268,7 +268,7 @@ def _read_curvature_bounds(
     try:
         low, high = (np.asarray(bound, dtype=np.float64) for bound in declared)  # type: ignore[union-attr]
         lowest, highest = (np.array(np.broadcast_to(bound, (goods,))) for bound in (low, high))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ValueError(
             f"{name}: curvature is {declared!r}; expected a pair (lowest, highest) of numbers, or of arrays "
             f"of shape ({goods},)"

@@ -98,7 +98,7 @@ COLUMNS = [
 def describe_trip(value, run, place):
     try:
         copy = run(**{place: value})[place]
-    except (vicinal.Failure, vicinal.RunFailed, vicinal.ScenarioError):
+    except vicinal.Failure, vicinal.RunFailed, vicinal.ScenarioError:
         return "refused"
     if repr(copy) == repr(value):
         return "kept"

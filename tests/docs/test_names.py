@@ -100,7 +100,7 @@ def exists(code):
     if first == "vicinal":
         try:
             return pkgutil.resolve_name(match[1]) is not None
-        except (ImportError, AttributeError):
+        except ImportError, AttributeError:
             return False
     if names := first in locate_classes() and (rest[:1] or re.findall(r"[( ](\w+)=", call or "")):
         owners = (getattr(import_module(module), first) for module in locate_classes()[first])

@@ -38,7 +38,7 @@ MARKET = {"players": {"a": {}, "b": {}, "c": {}}}
 def accepts(action, *arguments):
     try:
         return bool(action(*arguments))
-    except (ScenarioError, UserError):
+    except ScenarioError, UserError:
         return False
 
 

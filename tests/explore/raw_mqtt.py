@@ -119,7 +119,7 @@ class RawClient:
                 if first >> 4 == last_kind:
                     return events
                 events.append(self.decode(first, body))
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             await self.close()
             return [*events, CLOSED]
 

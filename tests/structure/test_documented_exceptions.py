@@ -41,7 +41,7 @@ def exception_exists(name, source, own_classes):
         return True
     try:
         target = getattr(builtins, name, None) or find_named_object(name, source)
-    except (ImportError, AttributeError, ValueError):
+    except ImportError, AttributeError, ValueError:
         return False
     return isinstance(target, type) and issubclass(target, BaseException)
 

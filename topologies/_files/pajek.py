@@ -103,7 +103,7 @@ def _add_vertices(graph: GraphData, head: list[str], line: int, rows: Lines) -> 
     """
     try:
         count = int(head[0])
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         raise UnreadableFile(f"line {line}: *Vertices without their number") from None
     check_node_count(count)
     if len(rows) > count:

@@ -226,7 +226,7 @@ def error_key_path(loc: Keys, data: Mapping[str, object] = EMPTY) -> tuple[Keys,
                 inner, model = plugin_section_model(
                     section, MODEL_SELECTOR_KEYS[section], data.get(section, {})
                 ).located(loc[1:])
-            except (PydanticCustomError, plugins.BadFamily):
+            except PydanticCustomError, plugins.BadFamily:
                 return loc, None
             return (section, *inner), model
         case ("utilities", str() as tag, *rest) if tag in FAMILY_SECTIONS:

@@ -23,7 +23,7 @@ def match_columns_to_signature(
     """
     try:
         _amount, *parameters = inspect.signature(function, follow_wrapped=False).parameters.values()
-    except (TypeError, ValueError):  # It has no signature, so only calling it can show what it takes.
+    except TypeError, ValueError:  # It has no signature, so only calling it can show what it takes.
         return
     named = [p for p in parameters if p.kind in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY)]
     required = [p.name for p in named if p.default is Parameter.empty]

@@ -55,7 +55,7 @@ def parse_zone(name: str) -> tzinfo | None:
         return timezone(timedelta(hours=ABBREVIATION_OFFSETS[name.upper()]))
     try:
         return zoneinfo.ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         return None
 
 

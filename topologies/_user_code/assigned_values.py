@@ -122,7 +122,7 @@ def _is_equal_set(value: object, literal: object) -> bool:
 def _parse(text: bytes) -> ast.Module:
     try:
         return ast.parse(text)
-    except (SyntaxError, ValueError):  # an edit after the import; the reload reports it
+    except SyntaxError, ValueError:  # an edit after the import; the reload reports it
         return ast.Module(body=[], type_ignores=[])
 
 

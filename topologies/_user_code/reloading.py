@@ -213,7 +213,7 @@ def _has_other_functions(module: ModuleType, source: Path) -> bool:
         return False
     try:
         defined = set(list_nested_code(compile(source.read_bytes(), source, "exec", dont_inherit=True)))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return True
     members = list(vars(module).values())
     members += [x for cls in members if issubclass(type(cls), type) for x in vars(cls).values()]

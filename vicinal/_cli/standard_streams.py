@@ -90,7 +90,7 @@ def write_json(data: object, *, indent: int | None = None) -> None:
 def _find_descriptor(stream: TextIO) -> int | None:
     try:
         return stream.fileno()
-    except (OSError, ValueError):  # a program has replaced the stream
+    except OSError, ValueError:  # a program has replaced the stream
         return None
 
 

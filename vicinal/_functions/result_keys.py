@@ -31,7 +31,7 @@ def describe_wrong_value(numbers: Mapping[str, Any]) -> str:
         found = np.ravel(np.asarray(numbers[JUDGED_ESTIMATES if is_estimate else "values"][agent], float))
         target = np.ravel(numbers["expected"][agent])
         entry = int(scale_differences(found, target, 1.0).argmax())
-    except (LookupError, TypeError, ValueError):  # a mechanism may use these names for numbers of its own
+    except LookupError, TypeError, ValueError:  # a mechanism may use these names for numbers of its own
         return ""
     digits = next((n for n in (6, 12) if f"{found[entry]:.{n}g}" != f"{target[entry]:.{n}g}"), 17)
     verb = "estimated" if is_estimate else "returned"

@@ -44,7 +44,7 @@ def to_typed_column(library: ModuleType, name: str, cells: list[Any]) -> Any:
     is_float = kinds == {int, float}
     try:
         column = convert([None if cell is None else float(cell) for cell in cells] if is_float else cells)
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         log_notice(
             f"to_frame(): no type of {library.__name__} holds all values of the column {name!r}, "
             "so it is text"

@@ -34,7 +34,7 @@ def read_given_positions(attributes: Mapping[str, Any], agents: Sequence[str]) -
     """Return the nodes' ``pos``, scaled into -1 to 1, or None unless each node has a point of its own."""
     try:
         positions = np.array([unpack_attribute(attributes["nodes"][i])["pos"] for i in agents], float)
-    except (KeyError, OverflowError, TypeError, ValueError):
+    except KeyError, OverflowError, TypeError, ValueError:
         return None
     if np.unique(positions, axis=0).shape != (len(agents), 2) or not np.isfinite(positions).all():
         return None

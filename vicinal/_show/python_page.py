@@ -164,5 +164,5 @@ def _has_person_waiting() -> bool:
         return False
     try:
         return sys.platform == "win32" or os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
-    except (OSError, ValueError):  # it is not this program's terminal, so Ctrl-C would not arrive
+    except OSError, ValueError:  # it is not this program's terminal, so Ctrl-C would not arrive
         return False

@@ -82,7 +82,7 @@ class RunClock:
     def _read_file(self) -> float | None:
         try:
             return float(json.loads(self._file.read_bytes())[self._launch]) if self._file else None
-        except (FileNotFoundError, KeyError, TypeError, ValueError):
+        except FileNotFoundError, KeyError, TypeError, ValueError:
             return None  # the neighbours' statuses supply the start time
 
 

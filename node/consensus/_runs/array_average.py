@@ -99,7 +99,7 @@ class ArrayAverage:
         self.stalled: str | None = None
         self.ignored_relays = False
 
-    def run(self) -> Generator[Say, Heard, None]:
+    def run(self) -> Generator[Say, Heard]:
         """Average the whole vector with the other agents, ``COORDINATES_PER_BLOCK`` coordinates at a time."""
         for start in range(0, len(self.values), COORDINATES_PER_BLOCK):
             block = self.values[start : start + COORDINATES_PER_BLOCK]
@@ -111,9 +111,7 @@ class ArrayAverage:
             *_, converged, stalled = test.state
             self.converged, self.stalled = self.converged and converged, self.stalled or stalled
 
-    def _average_block(
-        self, block: Vector, scaling: InputScaling, test: SpreadTest
-    ) -> Generator[Say, Heard, None]:
+    def _average_block(self, block: Vector, scaling: InputScaling, test: SpreadTest) -> Generator[Say, Heard]:
         """Overwrite ``block``, a slice of this agent's vector, with its average over all agents."""
         rules = self._config.rules
         schedule = EdgeSchedule(self._config)

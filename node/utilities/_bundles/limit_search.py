@@ -27,8 +27,8 @@ _NEGLIGIBLE_WORTH = 1e-8
 
 
 def _add_steps(
-    own_steps: Generator[Matrix, Matrix, None], unused_steps: Generator[Matrix, Matrix, None]
-) -> Generator[Matrix, Matrix, None]:
+    own_steps: Generator[Matrix, Matrix], unused_steps: Generator[Matrix, Matrix]
+) -> Generator[Matrix, Matrix]:
     """Run an agent's steps, and add the terms of the unused share to each sum that it receives."""
     own, unused = next(own_steps), next(unused_steps)
     with suppress(StopIteration):
@@ -64,7 +64,7 @@ class LimitSearch(DivisionSearch):
         self._unused = DivisionSearch(lambda x: np.zeros(len(x)), nothing, nothing + np.inf, capacities)
         self._max_final_steps = self._unused._max_final_steps = _MAX_FINAL_STEPS
 
-    def run(self) -> Generator[Matrix, Matrix, None]:
+    def run(self) -> Generator[Matrix, Matrix]:
         yield from _add_steps(super().run(), self._unused.run())
         if self.stalled:
             return
@@ -77,7 +77,7 @@ class LimitSearch(DivisionSearch):
         self.used, ceilings = yield np.array([self.x, np.minimum(self._high, 2.0 * self._capacities)])
         self.price = np.where(is_free | (measure_room(self._capacities, [ceilings]) >= 0.0), 0.0, self.price)
 
-    def _release(self, goods: NDArray[np.bool_]) -> Generator[Matrix, Matrix, None]:
+    def _release(self, goods: NDArray[np.bool_]) -> Generator[Matrix, Matrix]:
         """Repeat the last steps with the price 0 for goods of which very little is left over. That little has
         been taken for nothing, or its barrier has kept a price.
         """

@@ -27,7 +27,7 @@ class Role(enum.Enum):  # declared only by the annotation below
 @vicinal.message
 class Entry(NamedTuple):
     term: int
-    role: "Role | None" = None
+    role: Role | None = None
 
 
 @vicinal.message

@@ -22,7 +22,7 @@ def _cgroup_cpu_quota() -> float:
     """Return the cgroup v2 or v1 CPU quota as a number of processors, or infinity if there is none."""
     try:
         quota, period = (CGROUP / "cpu.max").read_text("ascii").split()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         try:
             quota = (CGROUP / "cpu/cpu.cfs_quota_us").read_text("ascii")
             period = (CGROUP / "cpu/cpu.cfs_period_us").read_text("ascii")
@@ -30,5 +30,5 @@ def _cgroup_cpu_quota() -> float:
             return math.inf
     try:
         return int(quota) / int(period) if int(quota) > 0 else math.inf
-    except (ValueError, ZeroDivisionError):  # the quota "max" means unlimited
+    except ValueError, ZeroDivisionError:  # the quota "max" means unlimited
         return math.inf

@@ -183,7 +183,7 @@ class _Walker:
         """Add the names, texts and imports in a module, without running it."""
         try:
             code = compile(file.read_bytes(), file, "exec", dont_inherit=True)
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             return  # a run that imports it reports the error
         self._add_code(code)
         self._imports.update(list_globals_and_imports(code)[1])

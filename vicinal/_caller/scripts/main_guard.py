@@ -51,7 +51,7 @@ def _has_guard(source: bytes) -> bool:
     try:
         with warnings.catch_warnings(action="ignore"):  # Python gave them when it started the script
             tree = ast.parse(source)
-    except (SyntaxError, ValueError):  # a compiled script, or one that is being edited
+    except SyntaxError, ValueError:  # a compiled script, or one that is being edited
         return True
     return not _WORKER_NAMES.isdisjoint(_list_words(tree)) or _reads_own_name(tree)
 

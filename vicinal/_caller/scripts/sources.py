@@ -193,7 +193,7 @@ def _parse(source: str) -> ast.Module:
     try:
         with warnings.catch_warnings(action="ignore"):  # Python gave them when it ran this text
             return ast.parse(source)
-    except (SyntaxError, ValueError):  # a cell that failed
+    except SyntaxError, ValueError:  # a cell that failed
         return ast.Module([], [])
 
 

@@ -62,7 +62,7 @@ def map_in_processes(
     *,
     if_killed: Callable[[], Outcome] | None = None,
     on_progress: Callable[..., None] = _ignore_progress,
-) -> Generator[tuple[Item, Outcome], None, None]:
+) -> Generator[tuple[Item, Outcome]]:
     """Yield each item with its outcome, in order of completion. With one job, work in this process.
 
     Each worker receives ``work`` once, so it may be large, and may keep state between items.

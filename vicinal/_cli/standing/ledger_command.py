@@ -124,6 +124,6 @@ def _parse_time(text: str) -> float:
         # dates.
         if text[4:5] == "-":
             return datetime.datetime.fromisoformat(text.upper()).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     raise argparse.ArgumentTypeError(f"got {text!r}; expected, say, 2027-01-31 or 2027-01-31T18:00+01:00")

@@ -68,7 +68,7 @@ def _loads_as(sections: dict[str, Any], loaded: LoadedScenario) -> bool:
             file.write_text(json.dumps(sections))
             other = load_scenario(file)
             return other._data_digests.keys() <= other.array_files.keys() and _dump(other) == _dump(loaded)
-        except (ScenarioError, TypeError):  # a date of TOML is no JSON
+        except ScenarioError, TypeError:  # a date of TOML is no JSON
             return False
         finally:
             sys.path[:] = import_path
@@ -101,7 +101,7 @@ def format_scenario(data: dict[str, Any], arrows: str | None) -> tuple[str, str]
     try:
         if tomllib.loads(text.encode().decode()) == data:
             return "scenario.toml", text
-    except (tomllib.TOMLDecodeError, UnicodeError):
+    except tomllib.TOMLDecodeError, UnicodeError:
         pass
     text = json.dumps(data, indent=2)
     # Put each list of scalars on one line. No string holds a line end.

@@ -58,7 +58,7 @@ def replace_files(out: Path, files: Mapping[str, bytes]) -> Iterator[None]:
 def _read_digests(out: Path) -> dict[str, str]:
     try:
         digests = dict(json.loads((out / _DIGESTS_FILE).read_bytes()))
-    except (FileNotFoundError, ValueError, TypeError):  # then no file counts as vicinal's
+    except FileNotFoundError, ValueError, TypeError:  # then no file counts as vicinal's
         return {}
     return {name: x for name, x in digests.items() if (out / name).resolve().is_relative_to(out.resolve())}
 

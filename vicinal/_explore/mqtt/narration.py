@@ -80,7 +80,7 @@ class Narrator:
         try:
             packets = self._splitters[sender == self.client].feed(data)
             captions = [self._describe(packet) for packet in packets]
-        except (Malformed, MalformedPacketStream):
+        except Malformed, MalformedPacketStream:
             self._is_lost = True
             return None
         if not captions:

@@ -124,7 +124,7 @@ def _write_literal(graph: Any) -> str:
     source = repr(graph)
     try:
         return source if len(source) <= _QUOTED_GRAPH_CHARS and ast.literal_eval(source) == graph else ""
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return ""
 
 

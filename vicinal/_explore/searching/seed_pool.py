@@ -75,7 +75,7 @@ class _WorkerReport(NamedTuple):
 
 def search_seeds(
     setup: Setup, options: SearchOptions, schedule: SeedSchedule, on_progress: OnProgress
-) -> Generator[SeedOutcome, None, None]:
+) -> Generator[SeedOutcome]:
     """Yield the outcome of each seed when its search ends. Closing the generator stops all workers."""
     finished = set()
     # Workers first import the script. Only if its variables differ there do they get a copy.
@@ -114,7 +114,7 @@ def _search_seed(
 
 def _search_in_workers(
     setup: Setup, task: SearchTask, schedule: SeedSchedule, on_progress: OnProgress
-) -> Generator[SeedOutcome, None, None]:
+) -> Generator[SeedOutcome]:
     if is_script_unguarded():
         raise NeedsOneProcess(_NEEDS_GUARD)
     reports = map_in_processes(

@@ -147,7 +147,7 @@ def compute_utilities(loaded: LoadedScenario, numbers: Mapping[str, Any]) -> dic
             values = loaded.environment.utilities_of_allocation(
                 loaded.game(), {i: x for i, x in amounts.items() if x}
             )
-    except (NotImplementedError, ValueError, ArithmeticError):
+    except NotImplementedError, ValueError, ArithmeticError:
         # Either the environment defines no utility functions, or a failed run ended with allocations outside
         # their domain.
         return {}

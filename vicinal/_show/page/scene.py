@@ -252,7 +252,7 @@ def read_live_info(run_dir: Path) -> dict[str, Any] | None:
     """Return the contents of ``live.json`` (see ``mark_run_live``), or None if the run is not live."""
     try:
         live: dict[str, Any] = json.loads((run_dir / directory.LIVE_FILE).read_bytes())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     if live.get("host") == platform.node() and not is_running(int(live["pid"])):
         return None
@@ -267,7 +267,7 @@ def read_stored_outcome(run_dir: Path) -> dict[str, Any] | None:
     for name in ("result.json", "failed.json"):
         try:
             stored: dict[str, Any] = json.loads((run_dir / name).read_bytes())
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             continue  # the file is missing or still being written
         if name == "result.json":
             return stored

@@ -90,7 +90,7 @@ class ChargerConnection:
     def _is_expected(self, text: str | bytes) -> bool:
         try:
             message = unpack(text)
-        except (OCPPError, RecursionError, ValueError):
+        except OCPPError, RecursionError, ValueError:
             return False
         if isinstance(message, Call):
             # The shallow nesting of OCPP messages keeps the library's recursive conversions safe.
@@ -135,9 +135,9 @@ class ChargerConnection:
             request = call.GetConfiguration([key])
             answer = await self._peer.call(request, suppress=False, skip_schema_validation=True)
             values = {str(entry["key"]).lower(): entry.get("value", "") for entry in answer.configuration_key}
-        except (TimeoutError, OCPPError, UnknownCallErrorCodeError, RecursionError):
+        except TimeoutError, OCPPError, UnknownCallErrorCodeError, RecursionError:
             return ""
-        except (AttributeError, KeyError, TypeError):  # the answer has another structure
+        except AttributeError, KeyError, TypeError:  # the answer has another structure
             return ""
         return str(values.get(key.lower(), "")).strip()
 

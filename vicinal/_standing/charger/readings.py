@@ -57,7 +57,7 @@ def parse_timestamp(text: object) -> float | None:
     try:
         time = datetime.fromisoformat(str(text).strip().upper())
         return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

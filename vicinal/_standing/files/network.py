@@ -307,7 +307,7 @@ def _create_adapter(
     try:
         environment = plugins.environment(section.get("kind", plugins.DEFAULT_PLUGIN_NAME))
         mechanism = plugins.load_mechanism(data["mechanism"]["name"])
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         Scenario.model_validate(data)  # reports the malformed table or the unknown name
         raise
     name = mechanism.standing_adapter_path or environment.standing_adapter_path

@@ -79,7 +79,7 @@ class EncryptedLinks:
         nonce, rest = ciphertext[:_NONCE_BYTES], ciphertext[_NONCE_BYTES:]
         try:
             return self._ciphers[sender].decrypt(nonce, rest, topic.encode())
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             raise Unreadable(
                 "not-authentic",
                 "sends messages that do not decrypt; compare [keys] in the network files, "

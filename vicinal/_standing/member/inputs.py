@@ -70,7 +70,7 @@ def _to_stored_form(key: str, value: object) -> object:
     """
     try:
         return json.loads(json.dumps(value, default=lambda array: array.tolist()))
-    except (AttributeError, TypeError, ValueError, RecursionError):
+    except AttributeError, TypeError, ValueError, RecursionError:
         raise InputError(
             f"{key!s:.64}: got a {type(value).__name__} that JSON cannot hold; expected numbers or lists"
         ) from None

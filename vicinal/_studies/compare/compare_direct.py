@@ -32,7 +32,7 @@ def find_direct_class(entry: object, source: object) -> type[DirectMechanism[Any
         try:
             import_user_plugins({"mechanism": {"name": direct_class}}, Path(path).parent)
             direct_class = type(plugins.load_mechanism(direct_class))
-        except (Invalid, KeyError, plugins.BadFamily):
+        except Invalid, KeyError, plugins.BadFamily:
             return None  # loading its scenario reports the error
     return (
         direct_class if isinstance(direct_class, type) and issubclass(direct_class, DirectMechanism) else None

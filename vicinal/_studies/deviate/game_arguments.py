@@ -89,7 +89,7 @@ def _is_mechanism(second: Any, source: Any, problem: Mapping[str, Any]) -> bool:
         return False
     try:
         resolve_agent_names(_load(source, problem), second)
-    except (ScenarioError, UserError):
+    except ScenarioError, UserError:
         return True
     return False
 

@@ -54,7 +54,7 @@ class InputSchema:
         try:
             adapter = TypeAdapter(backport_typed_dicts(find_input_type(mechanism)))
             keywords = adapter.json_schema(by_alias=False, schema_generator=_QuietSchemaGenerator)
-        except (PydanticUserError, NameError):  # a type can be valid and still have no JSON schema
+        except PydanticUserError, NameError:  # a type can be valid and still have no JSON schema
             keywords = {}
         return cls(keywords, keywords.get("$defs", {}))
 

@@ -415,7 +415,7 @@ class InputTrials:
         sections["mechanism"]["payments"] = "vcg"
         try:
             result = self.try_scenario(self._load(sections))
-        except (ScenarioError, CutOff):
+        except ScenarioError, CutOff:
             return {}
         if result is None or "market_taxes" not in result.numbers:
             return {}

@@ -45,7 +45,7 @@ def passes_on_virtual_network(loaded: LoadedScenario) -> bool:
         return False  # it would give the same bits again
     try:
         return run_unrecorded(loaded, lockstep=False, warn=None).passed
-    except (RunFailed, UserError):
+    except RunFailed, UserError:
         return False
 
 

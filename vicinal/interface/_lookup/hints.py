@@ -46,7 +46,7 @@ def suggest_environment(mechanism: str) -> str | None:
     """Name the kinds of environment that a mechanism needs. Return None if it can use the default one."""
     try:
         kinds = plugins.load_mechanism(mechanism).environments
-    except (KeyError, plugins.BadFamily):
+    except KeyError, plugins.BadFamily:
         return None  # this has an error of its own
     if not kinds or plugins.DEFAULT_PLUGIN_NAME in kinds:
         return None

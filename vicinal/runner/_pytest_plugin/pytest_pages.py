@@ -49,7 +49,7 @@ class _FailurePages:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)  # the outermost, so that it sees an xfail as one
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
-    ) -> Generator[None, Any, None]:
+    ) -> Generator[None, Any]:
         report = (yield).get_result()
         if not report.failed or call.excinfo is None:
             return

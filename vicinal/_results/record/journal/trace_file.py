@@ -83,7 +83,7 @@ def parse_line(line: str) -> Event | dict[str, Any] | None:
     """Return the event of a line, or the dict of the first or last line. Return None for a damaged one."""
     try:
         data: Event | dict[str, Any] = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return data if _is_valid(data) else None
 

@@ -203,7 +203,7 @@ class SortedChunks:
             else:
                 return None
             _remove_merged_chunks(self._directory, [path for path in chunks if path != target])
-        except (RecordError, OSError, ValueError):
+        except RecordError, OSError, ValueError:
             return None
         if thin:
             return sample

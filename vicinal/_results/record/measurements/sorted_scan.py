@@ -50,7 +50,7 @@ def read_all_rows(files: Sequence[Path], unreadable: list[str], held: HeldFiles 
         try:
             with open_parquet_file(path, held) as file:
                 groups += [read_row_group(file, k) for k in range(file.num_row_groups)]
-        except (OSError, ValueError):
+        except OSError, ValueError:
             unreadable.append(str(path))
     return concatenate_records(groups)
 
@@ -91,7 +91,7 @@ class SortedScan:
         for path in files:
             try:
                 self._groups += list(_describe_groups(path, held))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self.unreadable.append(str(path))
 
     def __iter__(self) -> Iterator[Record]:

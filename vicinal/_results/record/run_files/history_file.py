@@ -51,5 +51,5 @@ def read_history(directory: Path) -> CompleteHistory:
         if content["format"] != _FORMAT:
             raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
         return CompleteHistory(Operation(**untag_sequences(row)) for row in content["operations"])
-    except (codec.Malformed, KeyError, TypeError, ValueError):
+    except codec.Malformed, KeyError, TypeError, ValueError:
         raise UserError(f"{path}: truncated, or not a history; {expected}") from None

@@ -150,7 +150,7 @@ def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]
     with loading.skip_user_imports() as names:
         try:
             return _load_resolved(path), names
-        except (loading.CodeRequired, UserError, ValueError):
+        except loading.CodeRequired, UserError, ValueError:
             if not names:
                 raise
             return None, names

@@ -349,7 +349,7 @@ def may_read_seed(loaded: LoadedScenario) -> bool:
             continue
         try:
             nodes = list(ast.walk(ast.parse(code)))
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             continue  # an included file that no agent can import
         called = {node.func for node in nodes if isinstance(node, ast.Call)}
         read = (node for node in set(nodes) - called if isinstance(node, ast.Attribute))

@@ -174,7 +174,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         # The verdict names what the run has not checked.
         gaps = [notice for notice in result.notices if name_of(notice) == "not-checked"]
         notices = [notice for notice in notices if notice not in gaps]
-    except (Interrupted, InputChanged):
+    except Interrupted, InputChanged:
         raise
     except TakenMetricName as error:
         row |= {"error": str(error), STOP_KEY: True}

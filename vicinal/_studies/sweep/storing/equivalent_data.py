@@ -53,5 +53,5 @@ def _current_hash(plan: SweepPlan, cell: SweepCell) -> str | None:
     """Return the ``hash`` that a cell's row would get now, which is None for an invalid scenario."""
     try:
         return load_cell(plan, cell).hash
-    except (ScenarioError, UserError):
+    except ScenarioError, UserError:
         return None

@@ -192,7 +192,7 @@ class FinishedCells:
             ) from None
         try:
             stack.enter_context(lock_file(directory / CELLS_FILE))
-        except (BlockingIOError, PermissionError):  # network file systems may report a held lock as EACCES
+        except BlockingIOError, PermissionError:  # network file systems may report a held lock as EACCES
             raise UserError(
                 f"{directory}: another sweep is using this directory; wait for it or choose another "
                 f"{spell_option('out')}"

@@ -26,7 +26,7 @@ def require_same_attributes(directory: Path, rows: Mapping[SweepCell, MetricsRow
     for cells in by_values.values():
         try:
             loaded = load_cell(plan, cells[-1])  # no attribute depends on the seed
-        except (ScenarioError, UserError):  # it is of an earlier grid, whose files are gone
+        except ScenarioError, UserError:  # it is of an earlier grid, whose files are gone
             continue
         current = {ATTRIBUTES_KEY: loaded._attributes_digest, LABELS_KEY: loaded._labels_digest}
         if any(rows[cell].get(key, digest) != digest for cell in cells for key, digest in current.items()):

@@ -38,7 +38,7 @@ def read_stored_table(directory: Path) -> pa.Table:
     if (directory / RESULT_FILE).exists():
         try:
             table = open_with_checksums(directory / RESULT_FILE).read()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise UserError(problem) from None
     if (newer := _rebuild_table(directory, table)) is not None:
         return newer

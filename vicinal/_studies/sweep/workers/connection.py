@@ -103,7 +103,7 @@ class WorkerConnection:
         while new := sorted(threads.keys() - self._checked):
             try:
                 await self._scheduler.check_worker_versions(new)
-            except (UserError, OSError):
+            except UserError, OSError:
                 # A worker that was lost during the check only seems to lack vicinal.
                 threads = await self._scheduler.threads_by_worker()
                 if threads.keys() >= set(new):

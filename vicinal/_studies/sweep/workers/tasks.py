@@ -193,7 +193,7 @@ def execute_request(
             is_reusable = True
         except _Unwanted:
             return None
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             if process.build is None:
                 return UnusableWorker("cannot start a process of vicinal; the worker's output says why")
             return ProcessKilled()

@@ -198,7 +198,7 @@ class VotingSteps:
         self._row = self._true if strategy is None else strategy.report(self._true)
         self._bid_deviation = () if strategy is None else (strategy.price,)
 
-    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard]:
         """Do nothing: voters need only each round's sum of bids, so they exchange no data beforehand."""
         return
         yield

@@ -53,7 +53,7 @@ _MAX_NOISY_STEPS = 3
 _DRIFT_SHARE = 0.1
 
 
-def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
+def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any]:
     """Run ADMM for one agent. Yield requests for sums over all agents, and the state after each iteration."""
     program = task.program
     limits = task.limits

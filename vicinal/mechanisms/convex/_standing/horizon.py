@@ -45,7 +45,7 @@ def parse_unix_time(key: str, value: Any) -> float:
         return float(value)
     try:
         time = value if isinstance(value, datetime) else datetime.fromisoformat(str.upper(value))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         time = None
     if time is None or time.tzinfo is None:
         raise invalid(key, format_got(value), EXPECTED_TIME_TEXT)

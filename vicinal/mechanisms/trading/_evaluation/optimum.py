@@ -139,7 +139,7 @@ def solve_bandwidths_and_prices(
     try:
         with np.errstate(over="raise", invalid="raise", divide="raise"):
             prices = _solve_link_prices(*problem, separate_centres=False)
-    except (ArithmeticError, np.linalg.LinAlgError):
+    except ArithmeticError, np.linalg.LinAlgError:
         prices = _solve_link_prices(*problem, separate_centres=True)
     amounts = np.bincount(agent_of, need * prices[link_of]) ** (-1.0 / power)
     return dict(zip(needs, amounts.tolist(), strict=True)), dict(zip(names, prices.tolist(), strict=True))

@@ -153,7 +153,7 @@ class _Search:
         """Whether some agent needs another pass."""
         return any(grid.new_points.size for grid in self.grids)
 
-    def start(self, stake: float, least_stake: float) -> Generator[Say, Heard, None]:
+    def start(self, stake: float, least_stake: float) -> Generator[Say, Heard]:
         """Sum the stakes, and the claims at the first points."""
         self._central_sum, stakes = yield from self.sum_new_claims(self._claim.central, stake)
         self.stakes = stakes or least_stake
@@ -247,7 +247,7 @@ def minimise_others_claims(
     return NoTax("the search for its tax did not converge; raise stopping.tolerance")
 
 
-def _refine_to_own_size(search: _Search, tolerance: float, coarsest: float) -> Generator[Say, Heard, None]:
+def _refine_to_own_size(search: _Search, tolerance: float, coarsest: float) -> Generator[Say, Heard]:
     """Refine the grids until each tax is within ``tolerance`` of its own size, and within ``coarsest``."""
     for done in range(_PASSES):
         if not search.has_room():

@@ -99,7 +99,7 @@ def _is_project_broker_shell(process: _ProcessInfo) -> bool:
         return False
     try:
         words = Path(f"/proc/{process.pid}/cmdline").read_bytes().split(b"\0")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
     return any(word.startswith(_COMMAND_PREFIX.encode()) for word in words)
 
@@ -110,7 +110,7 @@ def _list_processes() -> Iterator[_ProcessInfo]:
             # The file's format is "PID (NAME) STATE PARENT ...". Split at the last ")", because NAME may
             # contain any character.
             before, _, after = (folder / "stat").read_text("ascii", "replace").rpartition(")")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # the process has just exited
         state, parent = after.split()[:2]
         yield _ProcessInfo(int(folder.name), before.partition("(")[2], state, int(parent))

@@ -71,7 +71,7 @@ def _list_leading_imports(module: str) -> list[str]:
     """
     try:
         tree = ast.parse(inspect.getsource(sys.modules[module]))
-    except (KeyError, OSError, TypeError, SyntaxError, RecursionError):
+    except KeyError, OSError, TypeError, SyntaxError, RecursionError:
         return []
     has_docstring = ast.get_docstring(tree) is not None
     paths = []

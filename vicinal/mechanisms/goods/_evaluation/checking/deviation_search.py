@@ -242,7 +242,7 @@ def final_messages(results: Mapping[str, Mapping[str, object]]) -> dict[str, Mat
     for agent, result in results.items():
         try:
             message = np.array(result["message"], dtype=np.float64)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             message = np.empty(0)
         if message.ndim != 2 or not message.size or not np.isfinite(message).all():
             raise ValueError(

@@ -104,7 +104,7 @@ def rebuild_after_departures(
     return build_local_problem(part, present)
 
 
-def _check_all_can_continue(config: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard, None]:
+def _check_all_can_continue(config: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard]:
     """Check that all agents can continue. Each agent floods an error text, or an empty text if it has no
     error.
 
