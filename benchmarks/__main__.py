@@ -4,8 +4,6 @@ Run it on an idle Linux machine. Tables go to standard output, and progress to s
 fails, the others still run, and the exit code is 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

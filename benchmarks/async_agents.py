@@ -4,8 +4,6 @@ The parts are ``peers``, ``growth``, ``memory`` and ``shrinking``; by default al
 ``peers`` installs SimPy and mango into a folder of their own inside the environment.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

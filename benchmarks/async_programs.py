@@ -6,8 +6,6 @@ into a folder of its own inside the environment. ``sizes`` runs each job in a ne
 that does the imports. By default both parts run, in about two CPU minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import importlib.util

@@ -4,8 +4,6 @@ Each agent only greets its neighbours, so nearly all the time is that of the sta
 with two threads. Its time during the run counts, with that of its children, but not its own start.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import subprocess

@@ -5,8 +5,6 @@ three interleaved runs. A job includes loading, the rounds, the checks and savin
 two answers to a problem differ.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import sys

@@ -10,8 +10,6 @@ table, and a JSON line per repetition on standard error. The exit code is 1 if a
 and 3 if only a time or memory goal was missed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

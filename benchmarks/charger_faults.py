@@ -9,8 +9,6 @@ the other two misbehave in a way that their quirk might hide.
 python -m benchmarks.charger_faults [--seeds 300] [--first 0] [--quirks]
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import logging

@@ -10,8 +10,6 @@ first ``SEEDS`` seeds, so lossless runs match exactly. The reference's loss patt
 ``interval`` gives the 95 % interval of the median over new patterns, from ``benchmarks.vectorised``.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ python -m benchmarks.decision_oracles [--problems 40] [--seed 0]   # needs `pip 
 python -m benchmarks.decision_oracles --tallies 60 --rule steady   # inverted tallies of a bidding rule
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections import Counter

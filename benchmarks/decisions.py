@@ -4,8 +4,6 @@
 starting Python and importing NumPy. The exit code is 1 if a decision fails its checks.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

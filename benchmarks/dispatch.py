@@ -5,8 +5,6 @@ rounds, the checks and saving. HiGHS's time includes building its model, and is 
 code is 1 if a run fails, or if the costs or prices differ.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """Generate power grids, and state their dispatch for vicinal and for HiGHS."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any

@@ -4,8 +4,6 @@
 contain TEXT. It exits with 1 if a report is more than 1 % off.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """Games from textbooks as one-class mechanisms, with their equilibria in closed form."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

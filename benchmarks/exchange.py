@@ -1,7 +1,5 @@
 """A workload for runs under faults: each agent sends 33 float64 to its neighbours in every round."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

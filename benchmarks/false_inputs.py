@@ -5,8 +5,6 @@ that contain TEXT. The equilibria take several minutes.
 The figures are the same on every machine.
 """
 
-from __future__ import annotations
-
 import sys
 
 from vicinal import find_equilibria, search_false_inputs

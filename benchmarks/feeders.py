@@ -5,8 +5,6 @@ matrix, for as many averaging rounds as vicinal takes. It does not discover the 
 record anything, and it is given the eigenvalue that accelerated agents must estimate.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """Measure how much a flood of malformed messages to one agent slows down a run."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ Each seed draws a graph of two to four agents, their inputs, an algorithm, a tol
 agents run on the virtual network, and their results are compared with the exact mean.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 from collections import Counter

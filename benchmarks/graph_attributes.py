@@ -3,8 +3,6 @@
 Each run has a process of its own, whose peak memory is read at its end.
 """
 
-from __future__ import annotations
-
 import random
 import resource
 import tempfile

@@ -6,8 +6,6 @@ saving. A small run of the same job comes first, so that imports are not counted
 size of the process. The script also runs against earlier versions of the package.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

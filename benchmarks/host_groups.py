@@ -4,8 +4,6 @@ N agents on a grid that is 100 wide average 33 float64 for ten rounds. Each run 
 is measured from its start to its exit. The result is compared with a central computation.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

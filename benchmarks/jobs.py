@@ -1,7 +1,5 @@
 """Helpers shared by the fault benchmarks: scenarios, fault-free reference results and progress tracking."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

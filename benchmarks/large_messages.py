@@ -4,8 +4,6 @@ Four agents on five links run in virtual time. All sizes and rates are a thousan
 changes no time. Unlike with ``faults.bandwidth``, every copy occupies its link, even one that is then lost.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 from dataclasses import dataclass

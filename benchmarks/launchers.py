@@ -3,8 +3,6 @@
 ``--beside PYTHON`` adds the default launcher of another installation, such as an earlier release.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

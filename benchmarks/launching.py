@@ -4,8 +4,6 @@ does not use vicinal: ``python -m benchmarks.launching [libraries] [float32] [--
 All times are CPU seconds of the whole process tree. ``--scale 10`` takes ten times as many agents or numbers.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

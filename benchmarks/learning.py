@@ -6,8 +6,6 @@ The loop computes each round's allocations and taxes, and must end with those of
 parameters xi and delta, and neither discovers the network nor agrees on when to stop.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import logging

@@ -5,8 +5,6 @@ those of all processes, less those of a run of a few rounds. The exit code is 1 
 costs over 1.2 times as much, or if the record ever has 100 files.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import socket

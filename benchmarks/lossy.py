@@ -6,8 +6,6 @@ latest one by (incarnation, tick), as in the driver's asynchronous mode. Agents 
 without a snapshot, or be removed.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from typing import TYPE_CHECKING, Any

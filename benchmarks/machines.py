@@ -4,8 +4,6 @@ A thread of the calling process forwards packets between them, and can delay or 
 reach only each other. Their programs are killed after ten minutes. Needs root, Linux and iproute2.
 """
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import os

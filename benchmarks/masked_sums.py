@@ -3,8 +3,6 @@
 Usage: ``python -m benchmarks.masked_sums [--problems K] [--standing]``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

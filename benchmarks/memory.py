@@ -5,8 +5,6 @@ peak resident size beyond that warm-up. Over processes, the largest sampled sum 
 proportional set sizes is added. Messages are measured in virtual runs, which encode all of them. Linux only.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -4,8 +4,6 @@ The file has a year of quarter hours in local time, and a column of kWh for each
 whole scenario that plans one day of it; pandas only reads the table and parses its times.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

@@ -3,8 +3,6 @@
 ``python -m benchmarks.mqtt_programs mistakes`` searches each mistake, and ``correct`` each correct version.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -5,8 +5,6 @@ process of its own, in which a small problem comes first, so that imports are no
 least CPU time, and the least peak resident size of the process. The exit code is 1 if the allocations differ.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

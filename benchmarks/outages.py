@@ -1,7 +1,5 @@
 """Fault experiments with state loss, a network partition and agents that stay down."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

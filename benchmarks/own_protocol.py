@@ -4,8 +4,6 @@ Agents on a ring track a gradient and record their estimates. The baseline steps
 loop. Each figure is the least CPU time of interleaved runs, with the record and the costs, but no picture.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

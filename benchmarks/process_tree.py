@@ -1,7 +1,5 @@
 """Read the CPU time and the memory of a process and its descendants, on Linux."""
 
-from __future__ import annotations
-
 import contextlib
 import resource
 import time

@@ -1,7 +1,5 @@
 """The one-class mechanisms of the games in ``random_games``. Each is played by two neighbours."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, TypedDict, TypeVar
 

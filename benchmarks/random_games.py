@@ -5,8 +5,6 @@ GAMES games of each kind whose name contains TEXT. It exits with 1 if an equilib
 is refuted. The better replies come from trying all reports or from SciPy, and never from vicinal's search.
 """
 
-from __future__ import annotations
-
 import itertools
 import logging
 import random

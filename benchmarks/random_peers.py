@@ -5,8 +5,6 @@ end with the same views. Each figure is the least of interleaved runs, each in a
 loading, the rounds, judging and saving, but not the imports; memory is the peak of the whole process.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import random

@@ -3,8 +3,6 @@
 Sixteen agents average on a ring, and use nothing that version 0.14 lacks. The installations take turns.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

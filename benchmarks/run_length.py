@@ -4,8 +4,6 @@ Each run is in lockstep, in a process of its own. Memory is the peak resident si
 until the run is judged and saved, without a plot. The script also runs against earlier versions.
 """
 
-from __future__ import annotations
-
 import argparse
 import resource
 import subprocess

@@ -4,8 +4,6 @@ Each run is a separate command, timed from start to end. It uses the embedded br
 connection each. Memory is each process's peak resident size (VmHWM). Linux only, because it reads /proc.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

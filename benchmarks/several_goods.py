@@ -5,8 +5,6 @@ python -m benchmarks.several_goods [--agents 10 100] [--goods 2 5]
 With ``--hours 6 24``, time runs with ``at_most`` beside the mechanism ``clearing`` instead.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

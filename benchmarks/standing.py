@@ -5,8 +5,6 @@ The experiments are ``steady`` (decisions without faults, with new inputs in eve
 ``--short`` runs only ``steady``, without and with keys, in about a minute.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

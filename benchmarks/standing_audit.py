@@ -2,8 +2,6 @@
 checks use all members' decision ledgers and the limits on their devices.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict, deque
 from datetime import UTC, datetime

@@ -7,8 +7,6 @@ python -m benchmarks.standing_faults [--seeds 1000] [--first 0]
 python -m benchmarks.standing_faults --memory 10000
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import random

@@ -4,8 +4,6 @@ Each row has a fresh process, in which a small run does the imports first. vicin
 take turns, and must give the same values.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import math

@@ -3,8 +3,6 @@
 A plain loop does the same arithmetic in synchronous rounds. It sees all nodes, so it knows when to stop.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

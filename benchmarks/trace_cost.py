@@ -4,8 +4,6 @@ Each run has a process of its own. Its time includes the agents, the broker and 
 caller's imports. The variants take turns, and each figure is the median of its repetitions.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

@@ -3,8 +3,6 @@
 The times are CPU times of Chromium's main thread. It needs Chromium and the extra `test`.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

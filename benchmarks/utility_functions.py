@@ -3,8 +3,6 @@
 python -m benchmarks.utility_functions [--agents 10 100] [--repeats 3]
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import random

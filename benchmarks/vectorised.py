@@ -9,8 +9,6 @@ Arrays have the axes (loss pattern, agent, slot). Slot k is an agent's link to i
 id. Sums over slots use the same order as the protocols.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import reduce
 from typing import Any

@@ -3,8 +3,6 @@
 Any failure would be one that cannot happen. Both programs obey commands and report a heartbeat.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -3,8 +3,6 @@
 The scenarios alternate, and the table shows medians. Times count from the start of the command.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

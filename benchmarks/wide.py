@@ -4,8 +4,6 @@ alternatives, links, types or periods.
 Each function takes the number of agents and the width, and returns the arguments of ``vicinal.run``.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Measure the encoding of a message's body without copying its large arrays, or without encoding at all."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Start and monitor a server through the guard process in ``broker/guard.py``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

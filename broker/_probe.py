@@ -1,7 +1,5 @@
 """Test a broker's features and limits by using them, since MQTT 3.1.1 offers no way to ask."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import secrets

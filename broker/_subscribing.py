@@ -1,7 +1,5 @@
 """Split subscriptions into SUBSCRIBE packets that every broker accepts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING

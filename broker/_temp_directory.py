@@ -4,8 +4,6 @@ The broker retains a few hundred bytes per agent. They must survive a broker cra
 is enough, and a full disk then cannot stop the run.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

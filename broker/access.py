@@ -6,8 +6,6 @@ successful to the client, and Mosquitto even acknowledges a denied subscription 
 Permissions can therefore be verified only by observing which messages arrive.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -11,8 +11,6 @@ The adapter works around the following behaviour of aiomqtt:
 - It keeps waiting for a SUBACK after the connection is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -5,8 +5,6 @@ message. Retained statuses and sessions are replicated on up to three servers, s
 majority: three servers tolerate one failure, and two tolerate none.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ server admits only the users of this run. It runs under a guard process (``broke
 outlive its owner.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

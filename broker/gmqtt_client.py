@@ -7,8 +7,6 @@ iteration into one write. gmqtt still handles CONNECT, SUBSCRIBE and keep-alive.
 gmqtt's internals, so pyproject.toml caps its version.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging

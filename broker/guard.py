@@ -15,8 +15,6 @@ The server's output goes through a pipe, so a full disk is detected even if the 
 A ``finally`` block in the owner is not enough, because it does not run after SIGKILL.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import queue

@@ -1,7 +1,5 @@
 """Create a transport to any MQTT 3.1.1 broker, using either gmqtt or aiomqtt."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal
 
 if TYPE_CHECKING:

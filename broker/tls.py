@@ -4,8 +4,6 @@ Each error names the file or broker, the problem and the expected value. Certifi
 they are never retried.
 """
 
-from __future__ import annotations
-
 import datetime
 import functools
 import os

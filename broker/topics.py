@@ -11,8 +11,6 @@ Every other topic names its publisher. The broker lets an agent publish only und
 (``vicinal.broker.access``), so a receiver can trust the topic, although it cannot trust the payload.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A transport delivers opaque payloads on topics, at most once and in no guarantee
 retransmission. ``vicinal.broker.mqtt.make_transport`` selects an implementation.
 """
 
-from __future__ import annotations
-
 import abc
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ Each delivery has an independent random delay, so messages can be reordered. Tim
 The same seed and the same inputs give the same deliveries at the same times.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections.abc import Callable, Iterable, Sequence

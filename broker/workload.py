@@ -1,7 +1,5 @@
 """What a run demands of the broker and of its connections."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

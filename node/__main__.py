@@ -12,8 +12,6 @@ which the runner sends over the host's own socket.
 ``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node._process.standalone``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import json

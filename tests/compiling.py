@@ -4,8 +4,6 @@ pytest rewrites the assertions of each test file, and caches the result. In a fr
 rewrite the same file at the same moment, which takes longer than the rest of their collection.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 from pathlib import Path

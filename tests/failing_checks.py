@@ -9,8 +9,6 @@ plugin finds the places in the source that give a verdict, and watches which of 
 It sees only the tests' own processes. ``make check`` and ``make test-all`` load it with ``-p``.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import math

@@ -7,8 +7,6 @@ to all others; the remaining cases check the test's claim in the core.
 ``.ci/run`` also runs the extended tests that have the marker ``promise`` or ``first_book``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 # Marker -> the folders, files and single tests that get it.

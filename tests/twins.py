@@ -1,7 +1,5 @@
 """A test helper that checks that asynchronous agents resume correctly from their snapshots."""
 
-from __future__ import annotations
-
 from vicinal.broker import codec
 
 

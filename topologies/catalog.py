@@ -1,7 +1,5 @@
 """List the example scenarios that ship with vicinal, and find a scenario by name or path."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The entry point of the ``vicinal`` command. It handles Ctrl-C cleanly even during the imports."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

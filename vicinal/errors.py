@@ -1,7 +1,5 @@
 """The base of vicinal's errors, and one error for each non-zero exit code."""
 
-from __future__ import annotations
-
 
 class VicinalError(Exception):
     """The base of vicinal's own errors, such as ``ScenarioError``, ``UserError`` and ``RunFailed``.

@@ -4,8 +4,6 @@ Each row has a fresh process, in which a small run does the imports first. Mesa 
 environment of its own, unless ``--mesa`` names one.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

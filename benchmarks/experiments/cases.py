@@ -1,7 +1,5 @@
 """The experiments, their graphs and their inputs. Every system runs these."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

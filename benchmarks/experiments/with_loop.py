@@ -1,7 +1,5 @@
 """The experiments as plain loops over the agents. Like vicinal, they find the error of every round."""
 
-from __future__ import annotations
-
 import random
 import statistics
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 than asking their cell in each step.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Any
 

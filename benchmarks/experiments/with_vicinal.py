@@ -1,7 +1,5 @@
 """The experiments as protocol functions. They use nothing that version 0.14 lacks."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any

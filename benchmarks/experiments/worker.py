@@ -1,7 +1,5 @@
 """Measure some cases of one system in this process, and print a line of JSON for each."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import math

@@ -5,8 +5,6 @@ The time of a short and a long job gives each system a straight line, and the li
 rounds from which vicinal is ahead.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import sys

@@ -4,8 +4,6 @@ The job's option ``broker`` holds the host, the port, the user and the password.
 publishes one binary message on a topic to which its neighbours subscribe.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

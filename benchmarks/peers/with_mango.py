@@ -5,8 +5,6 @@ within a process, and an agent's task wakes once per round. With ``broker``, eac
 MQTT container.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from typing import Any

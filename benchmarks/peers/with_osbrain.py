@@ -3,8 +3,6 @@
 The job's option ``serializer`` is "pickle", which is osBrain's default, or "raw".
 """
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -3,8 +3,6 @@
 The job's options are ``hosts``, the scenario keys in ``overrides``, and ``is_async``.
 """
 
-from __future__ import annotations
-
 import tempfile
 from typing import TYPE_CHECKING, Any
 

@@ -7,8 +7,6 @@ With the job's option ``complete``, all agents are neighbours.
 This module imports only NumPy, because it runs in the other frameworks' environment.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -4,8 +4,6 @@ Each job runs in a new process, with the record and the picture. The CPU time an
 subtracted, so the figures show what grows with the size.
 """
 
-from __future__ import annotations
-
 import argparse
 import multiprocessing
 import resource

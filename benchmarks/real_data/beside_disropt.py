@@ -5,8 +5,6 @@ micromamba create -y -p ./mpi -c conda-forge python=3.11 mpich mpi4py pip
 python -m benchmarks.real_data.beside_disropt ./mpi
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import ctypes

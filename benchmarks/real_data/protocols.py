@@ -1,7 +1,5 @@
 """The measured protocols, for agents on a ring, and a bare loop that steps them without vicinal."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 

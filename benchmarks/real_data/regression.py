@@ -1,7 +1,5 @@
 """The logistic regression that vicinal and DISROPT both solve. It imports neither of them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """One of DISROPT's processes. It takes a folder, the entries, the rounds and the seconds to sleep."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 import time

@@ -1,7 +1,5 @@
 """The gradient tracking in vicinal's processes. It takes a folder with ``answer.npy``, and the rounds."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The systems take turns in one process, after a small run that does the imports. 
 time of several turns, and all must end with the loop's bits. This needs the extra ``test-libraries``.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import time

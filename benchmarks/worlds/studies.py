@@ -1,7 +1,5 @@
 """The studies. All three systems run the same plants and the same control laws, on a ring of agents."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 

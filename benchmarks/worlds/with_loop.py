@@ -1,7 +1,5 @@
 """A study as a plain loop over the agents, which keeps its measurements in a list."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

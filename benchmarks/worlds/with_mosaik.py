@@ -4,8 +4,6 @@ Each has an entity for each agent. The controllers' messages stay inside their s
 way, and both keep their measurements in lists.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import mosaik

@@ -1,7 +1,5 @@
 """A study in lockstep, with the record of all actions and measurements, the costs and the verdict."""
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

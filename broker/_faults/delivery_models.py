@@ -1,7 +1,5 @@
 """The type of function that decides how the fault-injecting proxy delivers a packet."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Links of limited bandwidth in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

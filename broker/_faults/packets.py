@@ -2,8 +2,6 @@
 identities.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from vicinal.broker.transport import PACKET_LIMIT

@@ -4,8 +4,6 @@
 its arguments (random generator, src, dst, topic, now), so a seed reproduces a run.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

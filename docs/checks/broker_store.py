@@ -6,8 +6,6 @@ A client publishes a retained status of 200 bytes for each of 1,023 agents, and 
 script prints the size of the store's files after the first pass, and the largest size seen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sys

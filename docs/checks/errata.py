@@ -7,8 +7,6 @@ means that i receives from j. E1 to E4, E7, E8 and E14 use seven agents on a dir
 one good of capacity 5, and quadratic utilities. The other errata define their own instances.
 """
 
-from __future__ import annotations
-
 import sys
 
 import networkx as nx

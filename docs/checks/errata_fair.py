@@ -7,8 +7,6 @@ theta x - x^2/4 (theta^2 from x = 2 theta on), with theta 15 or 5, and needs at 
 costs 0.3 X^2. The number of high types is binomial.
 """
 
-from __future__ import annotations
-
 import functools
 import sys
 

@@ -3,8 +3,6 @@
 python docs/checks/errata_trading.py
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.trading._evaluation.central_post import CentralTradingPost

@@ -6,8 +6,6 @@ Agent a30, a leaf of binary-tree-31, stores the messages of its only neighbour. 
 that every agent has after a run: N, the capacity, xi, delta, its own distances and its final price.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ round 2M + 2. The edge i -> j means that i receives from j, and ecc(i) = max_r d
 strongly connected labelled graphs of 3 to 5 agents, and random graphs of 5 to 14 agents.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 import sys

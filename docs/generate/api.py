@@ -1,7 +1,5 @@
 """Generate the pages of the Python reference, as directives for mkdocstrings."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import json

@@ -1,7 +1,5 @@
 """Generate the command-line reference from the argparse parsers."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 Readers need neither scripts nor a network. The LaTeX source becomes the SVG's accessible label.
 """
 
-from __future__ import annotations
-
 import html
 import re
 import warnings

@@ -4,8 +4,6 @@ The build needs no network. Markdown links point to files in the checkout, so pa
 These hooks redirect such links to pages of the site.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

@@ -20,8 +20,6 @@ The build replaces the file by the subject's place in the reference. These subje
 To fill in or correct the files, write ``.`` for each, and run this module with the pages as arguments.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import pkgutil

@@ -1,7 +1,5 @@
 """Generate the page on the attributes that each bundled mechanism gives to a result."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ A field provides its key's type, range and default. Its ``title`` says what the 
 it that the key's row does not already say.
 """
 
-from __future__ import annotations
-
 import enum
 import inspect
 import json

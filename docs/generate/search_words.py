@@ -4,8 +4,6 @@ Splitting at underscores in the search's ``separator`` would split queries too, 
 find every heading with "max" or "rounds" before the key itself.
 """
 
-from __future__ import annotations
-
 import re
 
 _SECTION_START = re.compile(r"(?=<h[1-6][ >])")

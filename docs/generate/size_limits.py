@@ -3,8 +3,6 @@
 Each line of that file is a heading, or has the form ``PATH:CONSTANT  what it limits``.
 """
 
-from __future__ import annotations
-
 import importlib
 import math
 from pathlib import Path

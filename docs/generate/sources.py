@@ -4,8 +4,6 @@ A Markdown file becomes a page, a module becomes a code listing, and a folder be
 The site therefore works without a server that hosts the repository.
 """
 
-from __future__ import annotations
-
 import ast
 import posixpath
 import re

@@ -6,8 +6,6 @@ The runs use virtual time or lockstep and give the same bits as runs over proces
 machines, only rounding in the floating-point library can differ.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

@@ -4,8 +4,6 @@ page-network.png shows the links of a backbone and the route of a flow, and page
 under way. page-failure.png shows a counterexample. Requires Chromium and the extras `page` and `test`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

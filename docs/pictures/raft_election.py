@@ -4,8 +4,6 @@ It stops the leader's container, starts it again, and then photographs the page'
 role. Requires Docker with the images of ``make images``, Chromium, and the extras `plot` and `test`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import itertools

@@ -3,8 +3,6 @@
 python docs/pictures/study.py
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

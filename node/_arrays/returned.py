@@ -1,7 +1,5 @@
 """Keep the arrays that an agent returns, and carry them in its final report to another process."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Read from a condition's code what its result cannot show."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 from functools import lru_cache, partial

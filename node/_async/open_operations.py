@@ -9,8 +9,6 @@ The argument uses what the methods of ``Register`` and ``KeyValue`` do. It does 
 can fail because of a value that nobody reads, nor for a subclass or another model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 

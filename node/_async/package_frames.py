@@ -1,7 +1,5 @@
 """Name the line of an installed package at which an agent fails, since the user's own line may be far off."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from types import FrameType

@@ -1,7 +1,5 @@
 """Show conditions a snapshot by node, while the simulator keeps its own by id."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Choose the moment at which the timer signal interrupts a step that takes too long."""
 
-from __future__ import annotations
-
 import signal
 import warnings
 from types import FrameType

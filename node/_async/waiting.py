@@ -1,7 +1,5 @@
 """Say at which lines the async agents that have not returned are waiting."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from vicinal._base.spelling import format_count, format_name_list

@@ -1,7 +1,5 @@
 """Save an agent's state so that it survives restarts, and keep the agent running if saving fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 

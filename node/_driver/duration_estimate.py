@@ -4,8 +4,6 @@ The smoothed mean and deviation adapt to a change in load within a few samples. 
 omit samples from repeated requests, since the reply could belong to any of them.
 """
 
-from __future__ import annotations
-
 # The weight of a new sample in the smoothed mean, from RFC 6298, section 2.3.
 MEAN_GAIN = 0.125
 # Its weight in the smoothed deviation, from the same section.

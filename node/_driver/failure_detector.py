@@ -7,8 +7,6 @@ progress reports. With ``on_down = "continue"`` the agent also excludes neighbou
 (``vicinal.node._driver.neighbours``); otherwise it waits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

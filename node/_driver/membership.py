@@ -4,8 +4,6 @@
 decides how a change affects the computation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 

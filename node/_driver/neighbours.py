@@ -17,8 +17,6 @@ of them that have sent something recently:
 False suspicions therefore heal, and a disconnected component rejoins as a whole.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

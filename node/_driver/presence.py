@@ -4,8 +4,6 @@ Statuses are retained, so late subscribers get the newest one; heartbeats are no
 the agent. The echo confirms the connection and reveals other processes that claim the same agent.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.broker import topics

@@ -1,7 +1,5 @@
 """The rounds that ``record.every`` gives a row, for agents in processes and in virtual time alike."""
 
-from __future__ import annotations
-
 
 def list_due_rounds(after: int, until: int, every: int) -> range:
     """Return the rounds after ``after``, up to ``until``, for which ``record.every`` asks for a row."""

@@ -4,8 +4,6 @@ One rejection proves nothing: the message may be forged, and the genuine one the
 itself never gives up. It only reports the stall, and the runner ends the run.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -7,8 +7,6 @@ new epoch in every message, or leave and return a thousand times per second, and
 each time. It can always prevent termination, but this module bounds the cost and identifies the neighbour.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ is then *eager* for some rounds: it requests a message after waiting one typical
 measured, so retransmissions slow down on a busy machine.
 """
 
-from __future__ import annotations
-
 import math
 import random
 

@@ -1,7 +1,5 @@
 """The status message, which the broker retains so that neighbours can see an agent's state."""
 
-from __future__ import annotations
-
 import reprlib
 from dataclasses import dataclass
 from functools import lru_cache

@@ -5,8 +5,6 @@ retransmission), and a log of all messages received since. The driver logs a mes
 that depends on it. This suffices because protocols are deterministic.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import zlib

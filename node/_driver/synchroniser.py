@@ -3,8 +3,6 @@
 ``round_synchroniser`` implements synchronous rounds, and ``tick_synchroniser`` asynchronous mode.
 """
 
-from __future__ import annotations
-
 import abc
 from collections.abc import Collection
 from typing import TYPE_CHECKING

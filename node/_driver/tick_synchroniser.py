@@ -9,8 +9,6 @@ contract in a maximum norm. Round-based protocols need ``vicinal.node.protocol.i
 A neighbour's messages are ordered by epoch, incarnation and tick count.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Write bodies and states as the short texts of a trace, without calling a user's ``__repr__``."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections import deque
 from collections.abc import Collection, Iterable

@@ -2,8 +2,6 @@
 messages.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import msgpack

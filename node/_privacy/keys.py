@@ -4,8 +4,6 @@ Public keys are written as 64 lower-case hexadecimal digits. No error message qu
 have pasted a secret one by mistake.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Self

@@ -11,8 +11,6 @@ their X25519 secret, the run, the epoch, who is present, and the sum of all agen
 adds and the other subtracts a ChaCha20 stream. After a dropout, a new epoch forms a new ring.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Sequence

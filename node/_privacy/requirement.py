@@ -1,7 +1,5 @@
 """Detect whether the optional package ``cryptography`` is installed, without importing it."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 
 from vicinal._base.system.installation import install_extra_command

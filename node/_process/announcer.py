@@ -1,7 +1,5 @@
 """Announce a host's agents to their neighbours whenever their connections open."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """A broker connection that reconnects automatically."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

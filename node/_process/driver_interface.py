@@ -1,7 +1,5 @@
 """What a host process needs from the driver of an agent. Only type checkers import this module."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

@@ -5,8 +5,6 @@ If it has run the user's code, it first waits for its threads, runs its exit han
 A host without a runner ends as any Python program does.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import os

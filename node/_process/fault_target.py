@@ -13,8 +13,6 @@ If the child exits for any other reason, this process exits with its code, so th
 policy applies.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -4,8 +4,6 @@ The caller has imported the same modules, and runs that cleanup once, at its own
 too, it might delete what the caller still needs.
 """
 
-from __future__ import annotations
-
 import atexit
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """Keep an agent that starts late or restarts from running other code than the rest of its run."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Keep what a process has to say when it is killed or crashes: its prints, and the line that it was in."""
 
-from __future__ import annotations
-
 import contextlib
 import faulthandler
 import io

@@ -1,7 +1,5 @@
 """Word the notice that async agents have lost their connection to the broker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A replay repeats every step since the last snapshot, and blocks the event loop m
 reports, the whole replay would count as one step, and the run would time out.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Publish the progress of a replay for a process that has no runner."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

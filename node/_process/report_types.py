@@ -1,7 +1,5 @@
 """The types of the reports that an agent sends to the runner. Only type checkers import this module."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NotRequired, TypedDict
 

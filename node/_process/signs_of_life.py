@@ -1,7 +1,5 @@
 """Show the runner or the recorder that a process runs and is connected, even if its agents are idle."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

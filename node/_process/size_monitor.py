@@ -4,8 +4,6 @@ A broker either disconnects the sender of such a message or drops it silently, a
 repeated disconnections or a stall, the monitor therefore sends a test message of the same size.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections import deque

@@ -9,8 +9,6 @@ The runner sends the server one such object for each host, and the server report
 remaining hosts and removes the folders. It never sees an agent's configuration.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import json

@@ -15,8 +15,6 @@ certificate is invalid or the broker refuses the user. Errors are one line on st
 traceback through the user's code if there is one.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -1,7 +1,5 @@
 """Watch the global state of the user's code in a process of agents. Most processes need no watch."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import sys

@@ -4,8 +4,6 @@ While one member computes, all agents of its host are silent. The runner therefo
 gives up, and the signal ends the step with an error in that member's name.
 """
 
-from __future__ import annotations
-
 import signal
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A single asyncio task that drives the ticks of all asynchronous agents in a process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from heapq import heapify, heapreplace

@@ -5,8 +5,6 @@ process sends the ticket's secret and its process id. The runner answers with th
 process takes no orders from a program that has taken over the port of a runner that was killed.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

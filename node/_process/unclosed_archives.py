@@ -4,8 +4,6 @@ The collector finalizes a cycle, such as a module with its functions, in no usef
 file before the text that is written to it, or after the file below it. A runner's host never gets that far.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import functools

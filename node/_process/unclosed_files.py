@@ -1,7 +1,5 @@
 """Complete the files that the user's code has left open, without tearing Python down."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import io

@@ -1,7 +1,5 @@
 """Say what an agent without a runner is waiting for, since nobody else can tell its user."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

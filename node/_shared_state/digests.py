@@ -1,7 +1,5 @@
 """Reduce a value to a digest that is the same in every process in which the value has the same contents."""
 
-from __future__ import annotations
-
 import copyreg
 import hashlib
 import io

@@ -3,8 +3,6 @@
 Draws alone are a valid sample in every mode, so they are not watched.
 """
 
-from __future__ import annotations
-
 import functools
 import random
 import sys

@@ -3,8 +3,6 @@
 What JSON cannot hold is stored as ``{TAG: [kind, content]}``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn

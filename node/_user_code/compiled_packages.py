@@ -4,8 +4,6 @@ They do not count as the user's code, because their Python files alone may not w
 small package is copied to the folder ``PACKAGE_COPIES``, which stands last on the import path.
 """
 
-from __future__ import annotations
-
 import csv
 import functools
 import os

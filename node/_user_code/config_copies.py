@@ -1,7 +1,5 @@
 """Copy an agent's configuration, as happens twice for each agent that starts a user's function."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from dataclasses import fields, replace

@@ -1,7 +1,5 @@
 """Refuse a node, input or result that could not be stored, before anything copies it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 # The entries of all lists, tuples, sets and dicts in one input or result. Arrays do not count.

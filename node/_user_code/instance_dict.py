@@ -1,7 +1,5 @@
 """Read the attributes of a user's object without running the user's code."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

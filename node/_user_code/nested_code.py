@@ -1,7 +1,5 @@
 """Find the bytecode within a function, which Python compiles apart from the function's own."""
 
-from __future__ import annotations
-
 from types import CodeType
 
 

@@ -1,7 +1,5 @@
 """Compare agents by their ids, or by their nodes, which may mix numbers, text and tuples."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, TypeVar
 

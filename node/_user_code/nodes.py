@@ -6,8 +6,6 @@ A list travels as (``LIST_TAG``, *items), a set as (its tag, members), and a dec
 (``OBJECT_TAG``, name, content).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping
 from itertools import chain
 from operator import is_not

@@ -3,8 +3,6 @@
 Parts may be shared, so a value that is small in memory, such as ``[[0.5] * 50_000] * 50_000``, can be huge.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 import operator

@@ -1,7 +1,5 @@
 """A copy of a script's code, on its way from the runner to a process that works for it."""
 
-from __future__ import annotations
-
 import base64
 import functools
 import io

@@ -3,8 +3,6 @@
 Closures, partials and bound methods count as a script's code too, wherever they were made.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from weakref import WeakValueDictionary
 

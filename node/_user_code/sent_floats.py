@@ -1,7 +1,5 @@
 """Watch the floats that a user's function sends for signs of divergence which deserve only a notice."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from math import inf

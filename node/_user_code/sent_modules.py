@@ -1,7 +1,5 @@
 """Decide whether a Dask worker imports the user's modules from the files that were sent, or from its own."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

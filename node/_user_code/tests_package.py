@@ -4,8 +4,6 @@ gmqtt installs a package ``tests``, and Python has ``test``. No order of ``sys.p
 folder without ``__init__.py``, as pytest's ``--import-mode=importlib`` allows, loses to any regular package.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable

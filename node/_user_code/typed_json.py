@@ -4,8 +4,6 @@ An input is *packed*: tags inside it mark what JSON would lose. A result is *spl
 tables and checks read as usual, and its *types*, from which the user gets it back as it was.
 """
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import json

@@ -9,8 +9,6 @@ new, whatever the epoch and launch. For the same reason the driver never replays
 a replay would repeat the masks, but on another processor or with a user's utility perhaps not the terms.
 """
 
-from __future__ import annotations
-
 import bisect
 import hashlib
 import json

@@ -8,8 +8,6 @@ clearly shorter than in all earlier intervals, or if some agent moved steadily i
 test recognises slow convergence, during which residuals can stay constant for thousands of rounds.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from typing import TYPE_CHECKING, Any, NamedTuple

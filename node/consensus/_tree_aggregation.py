@@ -6,8 +6,6 @@ in rounds. Children are added in the order of their ids, and every agent receive
 On a ``MaskedTree`` the sums travel up masked, so that only the root's total has a meaning.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from bisect import bisect_left

@@ -6,8 +6,6 @@ within it, for the ``counters`` rule. A local residual of ``tol`` bounds the glo
 so counters need ``tol / D``. Windows measure the spread directly.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Termination detection by counters: all agents stop in the same round, after all have converged."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 
 from vicinal.node.protocol import AgentId, Heard, Say

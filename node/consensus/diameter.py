@@ -1,7 +1,5 @@
 """Distributed verification of a diameter that the user has specified."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from vicinal._base.spelling import format_count

@@ -1,7 +1,5 @@
 """Extremum flooding: a minimum or maximum over all agents, exact and bit-identical everywhere."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator
 

@@ -1,7 +1,5 @@
 """Set flooding: each agent learns all values, and can then compute any function of them exactly."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 ratio consensus on sparse graphs.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Mapping, Sequence
 

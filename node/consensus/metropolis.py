@@ -2,8 +2,6 @@
 which every message arrives.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Mapping, Sequence
 

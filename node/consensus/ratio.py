@@ -2,8 +2,6 @@
 and duplicated messages, and agents that lose their state.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Commit and reveal: every agent commits to a value before it can read any other agent's value."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import itertools

@@ -5,8 +5,6 @@ This is a distance-vector protocol in which each agent sends each id exactly onc
 without a bound on the diameter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from vicinal.node._user_code.node_order import sort_nodes

@@ -1,7 +1,5 @@
 """Trimmed averaging (W-MSR): agreement within the range of honest inputs despite Byzantine agents."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Iterable, Mapping, Sequence
 

@@ -2,8 +2,6 @@
 agents stop in the same round, once the two differ by no more than the tolerance.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator
 

@@ -4,8 +4,6 @@ by round without a network.
 Import the common names from here: ``from vicinal.node.protocol import AgentId, Heard, Say, together``.
 """
 
-from __future__ import annotations
-
 from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.node.protocol.protocol import Accepts, Factory, Heard, Protocol, Say, together
 from vicinal.node.protocol.routes import Routes

@@ -3,12 +3,11 @@
 Only what could not run anyway is refused: an object that behaves like a generator or a ``Say`` is accepted.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Generator, Iterable
 from typing import Any
 
+from vicinal._base.annotations import read_signature
 from vicinal.node._user_code.source_files import format_location, is_vicinal_file
 from vicinal.node.protocol._rules.stopping import SETTLING_KIND, is_settling
 from vicinal.node.protocol._rules.world import ANY_KIND
@@ -109,7 +108,7 @@ def _rejects_arguments(
     function: Callable[..., Any], arguments: tuple[Any, ...], keywords: dict[str, Any]
 ) -> bool:
     try:
-        inspect.signature(function).bind(*arguments, **keywords)
+        read_signature(function).bind(*arguments, **keywords)
     except TypeError:
         return True
     return False

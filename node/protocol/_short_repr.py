@@ -1,7 +1,5 @@
 """Abbreviate a user's value for an error message."""
 
-from __future__ import annotations
-
 import reprlib
 
 # Python refuses to print an integer beyond a limit, which a user can lower to 640 digits.

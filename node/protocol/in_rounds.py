@@ -5,8 +5,6 @@ waiting for every neighbour's.
 the driver provides none, so that a round-based stopping rule can end an asynchronous run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 

@@ -3,8 +3,6 @@
 Every other way of running a round-based protocol must give bit-identical results.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

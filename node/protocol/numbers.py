@@ -1,7 +1,5 @@
 """Type aliases for NumPy arrays. Shapes are documented where the arrays are used."""
 
-from __future__ import annotations
-
 import numpy as np
 from numpy.typing import NDArray
 

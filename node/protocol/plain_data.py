@@ -1,7 +1,5 @@
 """A faster ``dataclasses.asdict`` for results that hold many numbers."""
 
-from __future__ import annotations
-
 import copy
 import functools
 from dataclasses import fields, is_dataclass

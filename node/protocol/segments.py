@@ -4,8 +4,6 @@ Every operation is bit-identical to the same operation on Python floats, so vect
 per-agent protocols. NumPy's own sums, powers and logarithms cannot: their last bit depends on the CPU.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Hold a sum of floors or ceilings against a capacity, so that rounding decides nothing."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Quadratic utilities that are linear in at least one good, such as a constant marginal cost."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

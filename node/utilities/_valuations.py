@@ -4,8 +4,6 @@ In contrast to a ``Utility``, the curvature may fall towards zero as x grows, an
 clipped to a range: chapters 1 and 2 allow every increasing strictly concave v with finite slope at 0.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

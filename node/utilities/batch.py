@@ -1,7 +1,5 @@
 """Evaluation of many agents' utilities at once, for vectorised protocols."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The adapter validates all return values, inverts the gradient numerically, and c
 point that the inversion visits. See docs/guides/utilities.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 

@@ -2,8 +2,6 @@
 and the round to the error message.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

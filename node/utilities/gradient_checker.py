@@ -11,8 +11,6 @@ error of the two gradients: rounding plus a quarter of the inversion tolerance e
 Smaller violations, and those that average out between evaluated points, go undetected.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -10,8 +10,6 @@ achieve that, the best x is returned provided that rounding explains its residua
 is raised. The solvers keep no state, so a replay gives the same bits.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING

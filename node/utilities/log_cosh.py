@@ -8,8 +8,6 @@ The centre m is the demand at the price sigma - low m, and w is the width of the
 curvature. For low = high it is a quadratic.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

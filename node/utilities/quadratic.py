@@ -3,8 +3,6 @@
 The thesis' simulations use independent goods.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

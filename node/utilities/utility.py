@@ -1,7 +1,5 @@
 """The interface through which mechanisms evaluate an agent's utility function."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

@@ -3,8 +3,6 @@
 In the graph, b receives from a (edge b -> a), b and c receive from each other, and a receives no broadcasts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import secrets

@@ -1,7 +1,5 @@
 """Simulate a full disk by limiting the size of a server's files to a few kB."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.broker import embedded

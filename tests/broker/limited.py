@@ -1,7 +1,5 @@
 """A minimal MQTT 3.1.1 broker with the restrictions that hosted brokers have."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Tests of the permissions derived from the graph, and of their NATS and Mosquitto configurations."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """Tests of a local cluster of three nats-servers."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -2,8 +2,6 @@
 started it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import errno

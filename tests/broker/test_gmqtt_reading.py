@@ -1,7 +1,5 @@
 """Test that the gmqtt transport reassembles MQTT packets however the byte stream is split."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from typing import Any

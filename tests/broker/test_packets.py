@@ -1,7 +1,5 @@
 """Tests of the fault proxy's packet parser and delivery models, without any I/O."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that the embedded broker's files go to a folder with enough space, preferably in memory."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

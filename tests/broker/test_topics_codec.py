@@ -2,8 +2,6 @@
 documented error.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import example, given

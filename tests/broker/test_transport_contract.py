@@ -1,7 +1,5 @@
 """Tests of the ``Transport`` interface, for every combination of client library and broker."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Test that the virtual network behaves like a broker, and that the same seed gives the same deliveries."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

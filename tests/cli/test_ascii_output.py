@@ -1,7 +1,5 @@
 """Tests of the output on terminals without Unicode."""
 
-from __future__ import annotations
-
 import io
 import sys
 

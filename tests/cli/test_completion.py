@@ -1,7 +1,5 @@
 """Tests of the shell completion scripts in real shells."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Test the aids for writing a scenario file: templates, the JSON schema and hints for typing mistakes."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that every command's help has examples and that misspelt arguments get a suggestion."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

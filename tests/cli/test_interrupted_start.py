@@ -1,7 +1,5 @@
 """Test the handling of Ctrl-C while the command-line modules are still being imported."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from types import ModuleType

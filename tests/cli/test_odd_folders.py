@@ -1,7 +1,5 @@
 """Tests that folder names are never interpreted as URLs, emoji codes or markup."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal._cli.entry_point import main

@@ -1,7 +1,5 @@
 """Test passing several scenarios to one `vicinal run` command."""
 
-from __future__ import annotations
-
 import json
 
 from vicinal._cli import entry_point

@@ -1,7 +1,5 @@
 """Tests that signals shut a command down cleanly, including its worker processes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

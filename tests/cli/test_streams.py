@@ -1,7 +1,5 @@
 """Test the command line when stdout or stderr is a full device, closed or a broken pipe."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Fixtures that generate Compose projects and run one of them without Docker."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Each process gets a directory with exactly the secrets that its container would 
 host names are rewritten; commands and configuration are otherwise used as generated.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Start the folders of ``vicinal deploy machines`` as processes, and wait for what they print."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Test clients that connect to a deployment's broker with its generated credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Test the names and validity periods of generated certificates with real TLS handshakes."""
 
-from __future__ import annotations
-
 import datetime
 import ssl
 

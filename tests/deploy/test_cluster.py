@@ -1,7 +1,5 @@
 """Test deployments on the temporary Kubernetes cluster that `make test-kubernetes` starts."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

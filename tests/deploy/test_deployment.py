@@ -1,7 +1,5 @@
 """Test a generated project with a real Mosquitto, running each container's command as a process."""
 
-from __future__ import annotations
-
 import json
 import time
 import urllib.request

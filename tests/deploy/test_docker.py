@@ -1,7 +1,5 @@
 """Test the demo on a real Docker engine (`make test-docker`), with the images from `make images`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

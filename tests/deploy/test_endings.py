@@ -1,7 +1,5 @@
 """Test that failed container runs name the cause and use the exit codes of `vicinal run`."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

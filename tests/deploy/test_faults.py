@@ -1,7 +1,5 @@
 """Test that faults injected by the recorder of a Compose project do not change the result."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -2,8 +2,6 @@
 real Docker engine.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -2,8 +2,6 @@
 invalid credentials.
 """
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import os

@@ -1,7 +1,5 @@
 """Test that generated manifests match the Kubernetes schemas and isolate each pod's configuration."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

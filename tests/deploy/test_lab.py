@@ -2,8 +2,6 @@
 
 # ruff: noqa: F811  (the fixtures are imported)
 
-from __future__ import annotations
-
 import datetime
 import json
 import shutil

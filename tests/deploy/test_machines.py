@@ -1,7 +1,5 @@
 """Test the folders of ``vicinal deploy machines``, and run them on loopback."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Follow the guide "Run on several machines" on network namespaces, each with a private file system."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

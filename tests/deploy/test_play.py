@@ -1,7 +1,5 @@
 """Test that play.sh prints one line and starts nothing if Docker or Compose is missing or too old."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

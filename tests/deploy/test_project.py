@@ -1,7 +1,5 @@
 """Test that generated Compose projects are valid, hardened, and reproducible except for secrets."""
 
-from __future__ import annotations
-
 import importlib.resources
 import json
 import os

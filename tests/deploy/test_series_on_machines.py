@@ -1,7 +1,5 @@
 """Play a series of twenty seeds on network namespaces with a bridge, with power cuts and wrong clocks."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Test the input validation, imports and shutdown of an agent process started from a configuration file."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib.metadata
 import json

@@ -1,7 +1,5 @@
 """Test that the traceback of an agent in a container reaches the recorder through the broker."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -12,8 +12,6 @@ An HTML comment before a block changes how the block is tested:
     <!-- exits 2 -->            expect this exit code from its last command
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

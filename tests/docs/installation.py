@@ -1,7 +1,5 @@
 """Work out which packages a reader of the manual has, and which of those installed here they lack."""
 
-from __future__ import annotations
-
 import functools
 import re
 import shlex

@@ -3,8 +3,6 @@
 Importing vicinal takes longer than most pages, so one server does that, and forks a process for each call.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

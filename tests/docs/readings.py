@@ -3,8 +3,6 @@
 Each function runs in a process of its own and in an empty folder (see reader.py), so it restores nothing.
 """
 
-from __future__ import annotations
-
 import doctest
 import importlib
 import inspect

@@ -1,7 +1,5 @@
 """Run the shell commands of a page. ``vicinal`` runs in this process, which saves its start-up time."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import glob

@@ -1,7 +1,5 @@
 """Run the commands of docs/operation/brokers.md, with a free port in place of 1883."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 

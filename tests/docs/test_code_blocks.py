@@ -1,7 +1,5 @@
 """Run or validate every code block in the documentation."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

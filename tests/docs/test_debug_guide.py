@@ -1,7 +1,5 @@
 """Type the debugger's session of the guide into pdb. test_code_blocks.py runs the guide's other blocks."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

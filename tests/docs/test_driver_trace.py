@@ -1,7 +1,5 @@
 """Test that the trace in docs/design/architecture.md is what the real driver does."""
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from tests.docs.blocks import DOCS, blocks

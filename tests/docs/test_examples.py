@@ -1,7 +1,5 @@
 """Test that the examples work when copied elsewhere, with only the packages that the index names."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the rendering of LaTeX formulas as SVG."""
 
-from __future__ import annotations
-
 import re
 import sys
 

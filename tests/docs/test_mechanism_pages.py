@@ -1,7 +1,5 @@
 """Test the examples on each mechanism's page, and its links to the code."""
 
-from __future__ import annotations
-
 import ast
 import re
 

@@ -1,7 +1,5 @@
 """Test the table of mechanisms and options in docs/mechanisms/which.md against the product."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 

@@ -1,7 +1,5 @@
 """Check the commands of a page without running them."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import io

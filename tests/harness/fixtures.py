@@ -1,7 +1,5 @@
 """Fixtures that run the agents' driver on hand-made configurations, without a scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 A protocol is a generator function that takes an AgentConfig and, optionally, a snapshot.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import math

@@ -1,7 +1,5 @@
 """A network for testing protocols in real processes, whose links a test can cut and restore."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

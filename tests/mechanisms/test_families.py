@@ -2,8 +2,6 @@
 the errors when loading fails.
 """
 
-from __future__ import annotations
-
 import shutil
 import tomllib
 from pathlib import Path

@@ -3,8 +3,6 @@
 Each test makes a function a little wrong, for agents and judge alike.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Markets and networks give no wrong answer in other units, or beside capacities that nobody uses."""
 
-from __future__ import annotations
-
 import math
 import random
 

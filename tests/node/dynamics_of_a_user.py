@@ -1,7 +1,5 @@
 """Valid and invalid examples of user-defined learning dynamics."""
 
-from __future__ import annotations
-
 import numpy as np
 
 

@@ -3,8 +3,6 @@
 From the code under test, this module uses only plain data types such as ``AgentConfig`` and ``Routes``.
 """
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass, field
 from typing import Any

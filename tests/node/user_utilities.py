@@ -1,7 +1,5 @@
 """Examples of user-defined utilities: valid classes, and one class for each kind of error."""
 
-from __future__ import annotations
-
 import numpy as np
 
 

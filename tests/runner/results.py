@@ -1,7 +1,5 @@
 """Synthetic run results for tests of tables and figures."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from vicinal._results.judge.result import Result

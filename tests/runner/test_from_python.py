@@ -1,7 +1,5 @@
 """Tests of ``vicinal.run`` with Python objects as input, and of the result that it returns."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

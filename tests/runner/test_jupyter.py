@@ -1,7 +1,5 @@
 """Test vicinal's blocking Python functions in a real Jupyter kernel, and the opening of stored runs."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

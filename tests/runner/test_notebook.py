@@ -1,7 +1,5 @@
 """Tests that docs/notebook.ipynb runs from start to finish in a separate process."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

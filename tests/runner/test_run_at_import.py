@@ -1,7 +1,5 @@
 """Test modules that start a run while they are being imported."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 

@@ -1,7 +1,5 @@
 """Tests of custom learning dynamics defined in a module next to the scenario."""
 
-from __future__ import annotations
-
 import itertools
 import textwrap
 from pathlib import Path

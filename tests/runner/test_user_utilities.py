@@ -1,7 +1,5 @@
 """Tests of runs with custom utility classes, including ones that violate their declared bounds."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests of the example module and scenario in docs/guides/utilities.md."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import numpy as np

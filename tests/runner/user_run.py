@@ -1,7 +1,5 @@
 """A test scenario with a custom utility class that can be made to misbehave during the run."""
 
-from __future__ import annotations
-
 import itertools
 import textwrap
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Tests of ``ProgressCounter`` with and without a terminal."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

@@ -1,7 +1,5 @@
 """Test the demo's answer, its units in every view, and what the default output leaves to ``--details``."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

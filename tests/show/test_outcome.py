@@ -1,7 +1,5 @@
 """Test that the terminal, data frames, CSV files and figures show a run's outcome with the user's names."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

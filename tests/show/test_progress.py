@@ -1,7 +1,5 @@
 """Tests of the live progress display."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import re

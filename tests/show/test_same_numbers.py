@@ -1,7 +1,5 @@
 """Test that all commands and displays report the same welfare, rounds and outcome, for every mechanism."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

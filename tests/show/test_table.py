@@ -1,7 +1,5 @@
 """Tests of the result table printed at the end of a run."""
 
-from __future__ import annotations
-
 import io
 from typing import TYPE_CHECKING, Any
 

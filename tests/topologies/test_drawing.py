@@ -1,7 +1,5 @@
 """Test the rendering of graphs as text."""
 
-from __future__ import annotations
-
 import networkx as nx
 import numpy as np
 import pytest

@@ -1,8 +1,6 @@
 """Test utility families in scenario files: sampling, validation and custom classes."""
 # ruff: noqa: E501 (tables with one test case per line)
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -1,7 +1,5 @@
 """Test scenarios built from Python graphs and tables of agents, and their error messages."""
 
-from __future__ import annotations
-
 import networkx as nx
 import pandas as pd
 import pyarrow as pa

@@ -1,7 +1,5 @@
 """Test that each graph file format gives the intended agents and edges."""
 
-from __future__ import annotations
-
 import json
 
 import networkx as nx

@@ -1,7 +1,5 @@
 """Test graph generators, and graph files written by networkx."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Test the validation of scenarios in which agents leave, crash permanently or join late."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal.topologies import ScenarioError, load_scenario

@@ -1,7 +1,5 @@
 """Test spelling suggestions for unknown names."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal.interface.suggestions import closest_name, did_you_mean

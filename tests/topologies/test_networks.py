@@ -2,8 +2,6 @@
 the link.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

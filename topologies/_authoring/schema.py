@@ -1,7 +1,5 @@
 """The JSON schema of scenario files, generated from the models of all installed plugins."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from pydantic.json_schema import models_json_schema

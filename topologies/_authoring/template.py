@@ -2,8 +2,6 @@
 vicinal, and its comments from the descriptions in the pydantic models.
 """
 
-from __future__ import annotations
-
 import copy
 import textwrap
 import tomllib

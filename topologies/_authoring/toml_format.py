@@ -1,7 +1,5 @@
 """Format values as TOML, which the standard library can only read."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import os

@@ -1,7 +1,5 @@
 """Split text into rows of cells, detecting the separator and handling quotes and comments."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Recognise a first line that may count the nodes and edges of a list, instead of being an edge."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Read Graphviz DOT: nodes, chains of edges, subgraphs, and attributes."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Find a node of a graph's table that its author may not have meant: a fragment, an error or a slip."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import TYPE_CHECKING

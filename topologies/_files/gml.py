@@ -4,8 +4,6 @@ The networkx reader fails on files from large collections: it rejects repeated l
 unlabelled nodes, and recurses at every bracket.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from typing import Any

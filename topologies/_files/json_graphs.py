@@ -1,7 +1,5 @@
 """Read JSON graphs: node-link data from networkx and d3, and adjacency, Cytoscape and tree data."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Read adjacency matrices in Matrix Market format, in coordinate or array layout."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from vicinal.node._user_code.attribute_values import leave_out

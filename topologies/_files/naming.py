@@ -2,8 +2,6 @@
 self-loops.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

@@ -4,8 +4,6 @@ The networkx reader misreads sections after the first list of edges, drops neigh
 merges vertices that share a label.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import takewhile

@@ -4,8 +4,6 @@ Each description names the place, both readings, and the keys or edits that sett
 scenario table that names the file, such as ``topology``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import takewhile

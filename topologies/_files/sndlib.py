@@ -1,7 +1,5 @@
 """Read SNDlib's native text format (sndlib.zib.de): nodes, links with capacities, and demands."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable

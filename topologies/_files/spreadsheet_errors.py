@@ -1,7 +1,5 @@
 """Recognise the error values that Excel and LibreOffice leave in the cell of a broken formula."""
 
-from __future__ import annotations
-
 import re
 
 from vicinal.topologies._files.graph_data import UnreadableFile

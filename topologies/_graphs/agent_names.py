@@ -5,8 +5,6 @@ words are changed. What the user wrote is kept apart from them: see
 ``node.protocol._exceptions.user_text``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A generator numbers its agents 0..N-1, and ``numbered_agent_ids`` names them so 
 order. A generator without a ``seed`` uses the scenario's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Annotated, ClassVar, Literal
 

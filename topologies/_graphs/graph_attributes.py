@@ -4,8 +4,6 @@ There, ``nodes`` maps an agent to its attributes, and ``edges`` a sender to a re
 ``unmerged`` keeps those of parallel edges apart, so that overrides and sweeps can set ``topology.parallel``.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Hashable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Layouts for small graphs. Positions have shape (n, 2) and are centred on the origin."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

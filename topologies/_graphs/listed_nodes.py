@@ -1,7 +1,5 @@
 """Find the nodes of a user's graph, and accept them where a scenario names agents."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Hashable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Merge the attributes of parallel edges as ``topology.parallel`` says. All values are in their JSON form."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Put an agent's id in place of its node, in every field of a scenario's section that takes ids."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping
 from functools import cache, cached_property
 from types import NoneType, UnionType

@@ -1,7 +1,5 @@
 """Refuse ``defaults = 1``, which only stored data may have."""
 
-from __future__ import annotations
-
 from vicinal.interface.errors import invalid
 
 

@@ -1,7 +1,5 @@
 """Check and complete the inputs, rules and expected answer of a user's function."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Say where the labels of a user's data do not reach the code as nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Hashable, Mapping
 

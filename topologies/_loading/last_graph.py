@@ -1,7 +1,5 @@
 """Build a graph once for all the scenarios of a job that have it in a row, as the runs of a sweep do."""
 
-from __future__ import annotations
-
 import copy
 import gc
 import hashlib

@@ -1,7 +1,5 @@
 """Refuse scenarios in which masked sums would not hide the agents' terms, or would not be exact."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import format_count

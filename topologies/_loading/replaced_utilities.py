@@ -1,7 +1,5 @@
 """Drop the scenario's distributions of utilities when an override selects an environment that takes none."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Read utilities of one amount, which are written alike for goods, networks and markets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Self

@@ -1,7 +1,5 @@
 """Combine the rows of ``utilities.file`` with what the scenario and its overrides state about the agents."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 

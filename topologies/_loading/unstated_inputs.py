@@ -1,7 +1,5 @@
 """Refuse a user's scenario that leaves the agents' inputs to chance or to a guess without saying so."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, invalid

@@ -1,7 +1,5 @@
 """Translate pydantic's validation errors into messages about the keys of a scenario file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Apply ``faults.bandwidth`` to the messages that the drivers of protocols publish."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec, topics

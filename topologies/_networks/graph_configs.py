@@ -1,7 +1,5 @@
 """Build the configurations of agents from the nodes of a graph, for simulations without a scenario."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Hashable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Translate a scenario's ``[faults]`` table into fault rates, outages and the virtual network's model."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import fields, replace

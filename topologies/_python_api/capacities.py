@@ -1,7 +1,5 @@
 """Turn the ``capacities`` argument of ``vicinal.run`` into keys of the section ``[environment]``."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Put the answer of an ``expected`` function into a scenario whose inputs have been loaded."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

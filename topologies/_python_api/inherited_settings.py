@@ -1,7 +1,5 @@
 """Decide which keys of a scenario's ``[mechanism]`` still hold when a call gives the agent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -2,8 +2,6 @@
 graph nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The base classes by which a fault event declares what it does."""
 
-from __future__ import annotations
-
 import enum
 from abc import abstractmethod
 from collections.abc import Iterable

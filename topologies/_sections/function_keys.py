@@ -1,7 +1,5 @@
 """The key ``mechanism.agent``, which names a user's function, and the keys under which a run stores it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the place in a parsed scenario that a dotted key such as ``mechanism.rules.w[1]`` names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple

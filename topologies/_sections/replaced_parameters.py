@@ -1,7 +1,5 @@
 """Drop the scenario's parameters for all agents when an override selects utilities that lack them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any
 

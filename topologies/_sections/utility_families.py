@@ -4,8 +4,6 @@ These models validate single values. Checks that need the number of goods or the
 ``vicinal.topologies._loading.utility_sampling``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Literal

@@ -1,7 +1,5 @@
 """The value types of scenario sections: numbers, lists, agent ids and distributions."""
 
-from __future__ import annotations
-
 import math
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """Read a table with one row per agent from a file, a data frame, an array or a dict."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field

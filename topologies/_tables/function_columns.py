@@ -1,12 +1,10 @@
 """Give a utility function those columns of its row that its signature names."""
 
-from __future__ import annotations
-
-import inspect
 from collections.abc import Callable, Collection
 from inspect import Parameter
 from typing import Any
 
+from vicinal._base.annotations import read_signature
 from vicinal._base.notice import Notice
 from vicinal.interface.errors import format_name_list, invalid
 
@@ -22,7 +20,7 @@ def match_columns_to_signature(
         Invalid: if a column is unused while a parameter takes its default, since it may be misspelt.
     """
     try:
-        _amount, *parameters = inspect.signature(function, follow_wrapped=False).parameters.values()
+        _amount, *parameters = read_signature(function, follow_wrapped=False).parameters.values()
     except TypeError, ValueError:  # It has no signature, so only calling it can show what it takes.
         return
     named = [p for p in parameters if p.kind in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY)]

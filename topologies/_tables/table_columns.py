@@ -2,8 +2,6 @@
 environment expects. Unrelated columns are dropped.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from typing import Any

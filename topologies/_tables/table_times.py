@@ -1,7 +1,5 @@
 """Read the times in a user's table: clock times, dates with times, Unix times and elapsed times."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import re

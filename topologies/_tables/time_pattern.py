@@ -1,7 +1,5 @@
 """Read times with a pattern that the user states (the series key ``time_format``)."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Recognise time zones in options, column headings and cells."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 import zoneinfo

@@ -1,7 +1,5 @@
 """Tell by its numbers whether a row of a table of agents is an agent, or sums up the rows above it."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import statistics

@@ -1,7 +1,5 @@
 """Recognise units of time, price, power and energy, and apply those in the headings of a table of agents."""
 
-from __future__ import annotations
-
 import functools
 import re
 import unicodedata

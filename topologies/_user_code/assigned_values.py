@@ -1,7 +1,5 @@
 """Find the variables of a user's module that the program has assigned, and that a reload would reset."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import math

@@ -4,8 +4,6 @@ Python keeps neither the text from which a module was imported nor its first val
 vicinal first sees a module, nothing else tells an assignment from an edit of the file.
 """
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import dis

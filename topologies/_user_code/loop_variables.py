@@ -1,7 +1,5 @@
 """Find utilities that were made in a loop and read its variable, so that all use its last value."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import linecache

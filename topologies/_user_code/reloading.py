@@ -1,7 +1,5 @@
 """Import the user's modules again after an edit, so that a long-lived process runs the code on disk."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import importlib

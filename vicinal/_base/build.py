@@ -1,7 +1,5 @@
 """The build id, which distinguishes installations that have the same version number but different code."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 from pathlib import Path

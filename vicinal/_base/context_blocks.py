@@ -5,8 +5,6 @@ and a plain ``reset`` would bring back the value of an outer block that has long
 that were begun in it, and none ends twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Run the garbage collector less often while a scenario is loaded, run and evaluated."""
 
-from __future__ import annotations
-
 import gc
 import threading
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ shtab generates the script from the argument parser. It is self-contained, so co
 Python, but it must be regenerated when commands or bundled scenarios change.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence

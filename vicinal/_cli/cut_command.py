@@ -1,7 +1,5 @@
 """``vicinal cut`` and ``vicinal heal``: cut and restore links in a running network."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

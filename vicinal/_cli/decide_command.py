@@ -1,7 +1,5 @@
 """``vicinal decide``: vote, assign or match from files of preferences, without a scenario file."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """The command line of ``vicinal deploy``."""
 
-from __future__ import annotations
-
 import functools
 import shlex
 import sys

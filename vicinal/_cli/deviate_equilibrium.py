@@ -1,7 +1,5 @@
 """``vicinal deviate --equilibrium``: let every agent lie, and print where play settles."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """``vicinal deviate --search``: look for a profitable false input, and print the result."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """``vicinal new`` and ``vicinal schema``: help with writing scenario files."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """The command line of ``vicinal page``."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

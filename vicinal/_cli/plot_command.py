@@ -1,7 +1,5 @@
 """The command line of ``vicinal plot``."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

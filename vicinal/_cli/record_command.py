@@ -1,7 +1,5 @@
 """``vicinal record``: record and evaluate a run whose agents are started separately."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Run several scenarios in sequence and summarise their outcomes."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """``vicinal scenarios``: list the bundled scenarios."""
 
-from __future__ import annotations
-
 import sys
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING

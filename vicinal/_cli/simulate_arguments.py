@@ -1,8 +1,11 @@
 """The arguments of ``vicinal simulate``. Unlike the command itself, they are quick to import."""
 
-import argparse
+from typing import TYPE_CHECKING
 
 from vicinal._cli.scenario_arguments import add_set_argument
+
+if TYPE_CHECKING:
+    import argparse
 
 DESCRIPTION = """\
 For each seed, generate a network, a mechanism and a random fault schedule, and

@@ -1,7 +1,5 @@
 """``vicinal simulate`` for a scenario of async agents: search its seeds, and print the shrunk failure."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Argument handling and output of ``vicinal simulate``."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Standard output carries the result, so a failed write is reported as a one-line 
 only progress and diagnostics, so the command continues if writing to it fails.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Let the signals of ``vicinal run`` end a step of the user's that never returns."""
 
-from __future__ import annotations
-
 import queue
 import signal
 import threading

@@ -3,8 +3,6 @@
 Otherwise agents that shard by ``hash(name)``, or take the first member of a set, disagree without an error.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@ The agents stop by themselves and publish their final reports. The observer rece
 read-only broker users and evaluates them as ``vicinal run`` does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence

@@ -4,8 +4,6 @@ A generated file says so in its first two lines, in every released version. Noth
 ``.gitignore`` and ``.env`` are shared with the user, so only vicinal's lines are set in them.
 """
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

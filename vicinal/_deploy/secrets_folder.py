@@ -1,7 +1,5 @@
 """The folder ``secrets`` of a generated project, which only its owner can read."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

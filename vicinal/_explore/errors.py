@@ -1,7 +1,5 @@
 """The two ways in which a simulation of async agents fails."""
 
-from __future__ import annotations
-
 import functools
 import os  # noqa: TC003 - for `get_type_hints`
 import sys

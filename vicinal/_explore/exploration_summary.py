@@ -1,7 +1,5 @@
 """What ``explore`` returns: counts of what it has tried."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The arguments of every ``explore`` that does not set them. The pytest plugin changes these."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

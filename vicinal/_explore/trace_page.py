@@ -1,7 +1,5 @@
 """The frame and the page of async agents that have run without a run directory."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 from dataclasses import replace

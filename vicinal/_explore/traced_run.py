@@ -1,7 +1,5 @@
 """What a snapshot or a failure keeps of a traced run. It holds no code, so it can be pickled."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

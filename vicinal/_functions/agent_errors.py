@@ -1,7 +1,5 @@
 """The table of each agent's error by round, from which all numbers and curves on convergence are read."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar

@@ -1,7 +1,5 @@
 """Say that a record holds only some of the agents, as it does above ``record.agents``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

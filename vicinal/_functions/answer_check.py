@@ -1,7 +1,5 @@
 """Compare what a protocol function returned and recorded with the expected answer."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Store and compare expected answers that are not just finite numbers."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping

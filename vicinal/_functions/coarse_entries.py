@@ -1,7 +1,5 @@
 """Hold each entry of an expected answer against its own size. The check divides all errors by one number."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Measure the diameter for ``all_settled``, in messages that travel with a function's own."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.node._user_code.nodes import Nodes

@@ -1,7 +1,5 @@
 """The error of the agents' recorded estimates in each round, for results and figures alike."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace

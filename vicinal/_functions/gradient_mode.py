@@ -1,7 +1,5 @@
 """Give each agent its own gradient mode of PyTorch, which otherwise belongs to the thread."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Read the type of private input that a ``DirectMechanism`` declares."""
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 from collections.abc import Mapping
@@ -10,6 +8,7 @@ from typing import Any, NotRequired, Required, TypeVar, get_args, get_origin
 
 import typing_extensions
 
+from vicinal._base.annotations import read_hints
 from vicinal.interface import plugins
 from vicinal.interface.direct import DirectMechanism
 
@@ -36,7 +35,7 @@ def list_record_fields(section: object) -> list[str] | None:
     except KeyError:  # validating the section reports the unknown name
         return None
     if typing_extensions.is_typeddict(kind):
-        return list(kind.__annotations__)
+        return list(read_hints(kind))
     if dataclasses.is_dataclass(kind):
         return [field.name for field in dataclasses.fields(kind)]
     return [] if (get_origin(kind) or kind) in (dict, Mapping) else None

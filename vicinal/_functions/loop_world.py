@@ -3,8 +3,6 @@
 An unusual action or reading leaves its round to ``BlockMembers``, as does a wrapper such as ``together``.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.loop_agent import LoopAgent, is_plain

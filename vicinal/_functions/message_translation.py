@@ -1,7 +1,5 @@
 """Translate the messages of a protocol function: nodes on its side, and ids on the other."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from dataclasses import replace
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ No branch then runs, and agents that do nothing violate no safety condition. A r
 Python does not tell an object with which class it is compared. So this module reads the agent's file.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import inspect

@@ -6,8 +6,6 @@ receivers by node. Any other round is left to ``BlockMembers``, with the same ag
 same values, counts, records, notices and errors. ``loop_world`` describes the plain rounds of a world.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Mapping
 from functools import cached_property, partial

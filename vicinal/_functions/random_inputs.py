@@ -1,7 +1,5 @@
 """Draw the agents' private inputs from the distributions that a scenario states."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any

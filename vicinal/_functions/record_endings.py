@@ -1,7 +1,5 @@
 """Say why an agent's rows end early. Only its report tells NaN from absence, or returning from silence."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

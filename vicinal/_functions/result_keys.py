@@ -1,7 +1,5 @@
 """What the code that reads any result must know of the numbers of a user's function."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

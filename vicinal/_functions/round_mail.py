@@ -1,7 +1,5 @@
 """Hand the messages of a plain round from their senders to their receivers."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Find out whether a run would have passed with the values that its agents started from."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """CSV export that escapes text which a spreadsheet would otherwise evaluate as a formula."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

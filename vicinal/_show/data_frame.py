@@ -1,7 +1,5 @@
 """Conversion of a result, a sweep or a comparison to a pandas, polars or Arrow table."""
 
-from __future__ import annotations
-
 import importlib
 import logging
 from collections.abc import Iterable, Mapping

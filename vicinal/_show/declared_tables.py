@@ -1,7 +1,5 @@
 """The tables that a mechanism declares beside its outcome columns, such as bills."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Fit the values that a user's agents returned into the typed columns of a data frame."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from types import ModuleType

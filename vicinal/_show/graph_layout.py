@@ -1,7 +1,5 @@
 """Static graph layout for figures and the page, for graphs of any size."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The messages of a trace as a table, and the warning that a saved page holds them."""
 
-from __future__ import annotations
-
 import logging
 from types import ModuleType
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """HTML rendering of a result for notebooks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from html import escape
 from typing import TYPE_CHECKING, Any

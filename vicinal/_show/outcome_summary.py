@@ -1,7 +1,5 @@
 """Summarise who gets and pays what in a few lines, for the terminal and the web page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Format each agent's outcome as a table of text, for the terminal, the web page and notebooks."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping

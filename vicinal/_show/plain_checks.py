@@ -1,7 +1,5 @@
 """Restate the checks of a passed run in plain words, without constants and rounding errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterator
 from dataclasses import replace

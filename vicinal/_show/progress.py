@@ -1,7 +1,5 @@
 """Live progress of a run: an updating panel on a terminal, or one line per phase otherwise."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import threading

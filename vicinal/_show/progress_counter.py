@@ -1,7 +1,5 @@
 """Progress display for long tasks: a bar on a terminal, one line in a notebook, periodic lines otherwise."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The terminal's panel for the progress of a run, and how any display lets prints appear above it."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The page for ``vicinal.run(..., page=True)``. A program serves one page, which shows its latest run."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib

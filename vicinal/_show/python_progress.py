@@ -2,8 +2,6 @@
 get the command line's progress display on stderr.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import math

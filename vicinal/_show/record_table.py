@@ -1,7 +1,5 @@
 """A run's record as the columns of a table, for data frames and CSV."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

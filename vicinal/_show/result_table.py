@@ -1,7 +1,5 @@
 """The result of a run as a table in the terminal, or as plain lines when the output is piped."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from io import StringIO

@@ -3,8 +3,6 @@
 A run's numbers and a sweep's curves rest on the record alone, where such an agent no longer counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

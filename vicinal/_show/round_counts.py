@@ -1,7 +1,5 @@
 """Say what a run's rounds were spent on, in the same words in the table and in a figure's title."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._functions.ending_notes import explain_unknown_waits

@@ -1,7 +1,5 @@
 """Save the page of a stored run, for ``Result.save_page`` and ``vicinal page --save``."""
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 from typing import TYPE_CHECKING

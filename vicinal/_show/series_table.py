@@ -1,7 +1,5 @@
 """The table with which the recorder ends a series."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A terminal breaks a long line at any character, and rich squeezes a wide table. 
 words, and a wide table is printed in blocks of columns.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import zip_longest

@@ -2,8 +2,6 @@
 make one decision after another, and every agent has its own owner.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

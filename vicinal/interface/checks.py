@@ -1,7 +1,5 @@
 """Checks that compare a run with its mechanism's guarantees. All commands share them."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypedDict, Unpack

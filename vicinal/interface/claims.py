@@ -1,7 +1,5 @@
 """The declaration of the properties that a mechanism claims for its outcomes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Literal, get_args
 

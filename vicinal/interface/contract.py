@@ -4,8 +4,6 @@ A contract uses only its agent's utility, the public rules and the neighbours' m
 arrays with one column per good (K) or feature (P). ``vicinal.mechanisms.game.play`` runs any contract.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar

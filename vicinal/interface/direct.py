@@ -1,7 +1,5 @@
 """Define a mechanism with one class: its protocol, the agents' utility and, optionally, the optimum."""
 
-from __future__ import annotations
-
 import copy
 import math
 from collections.abc import Callable, Generator, Mapping, Sequence

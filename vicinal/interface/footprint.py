@@ -1,7 +1,5 @@
 """The size of a problem, and the memory and message size that a mechanism needs for it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Suggest the closest valid name for a misspelt one."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 An amount is within ``allowance`` of the best one at a price only if that price lies between the two bounds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

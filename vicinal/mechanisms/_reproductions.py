@@ -1,10 +1,14 @@
 """What the reproductions of all papers share."""
 
 from collections.abc import Callable
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from vicinal._show.figures.canvas import PlotUnavailable
-from vicinal.interface.reproduction import Verdict
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Verdict
 
 
 def same_if(holds: bool) -> Verdict:

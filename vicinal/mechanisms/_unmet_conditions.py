@@ -1,7 +1,5 @@
 """The entry of a result's numbers for a condition that the outcome violates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

@@ -3,8 +3,6 @@
 Each is imported on first use, so that a program loads only the environments that it needs.
 """
 
-from __future__ import annotations
-
 import importlib
 from typing import TYPE_CHECKING
 

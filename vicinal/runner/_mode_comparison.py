@@ -1,7 +1,5 @@
 """Run one scenario in every mode, and find the first message or result in which the modes differ."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Callable, Mapping

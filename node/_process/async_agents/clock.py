@@ -1,7 +1,5 @@
 """The clock of the async agents in one process, which counts the seconds since the run began."""
 
-from __future__ import annotations
-
 import json
 import math
 import time

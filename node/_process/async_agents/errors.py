@@ -1,7 +1,5 @@
 """The error that ends the process of an async agent."""
 
-from __future__ import annotations
-
 from vicinal.node.protocol.errors import AgentError
 
 # A message that an agent has received: the time in seconds, the receiver, the sender, and the body as text.

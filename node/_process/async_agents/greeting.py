@@ -1,7 +1,5 @@
 """The statuses through which async agents without a runner wait for each other and agree on time zero."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

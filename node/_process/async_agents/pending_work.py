@@ -3,8 +3,6 @@
 No loop lists its timers, so the methods that set them are wrapped. That happens only without a duration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import math

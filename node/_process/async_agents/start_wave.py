@@ -5,8 +5,6 @@ ready. The root then begins, and any other process begins when it hears that a n
 travels in the agents' statuses, so each link carries a constant number of messages.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable

@@ -7,8 +7,6 @@ A set is *closed* if none of its members has ``r`` in-neighbours outside it. Set
 stands for agent k.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

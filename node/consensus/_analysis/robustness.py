@@ -2,8 +2,6 @@
 the runner, which knows the whole graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ Chebyshev polynomial T_p. A larger eigenvalue L leaves T_p(L / rho) times as muc
 restart the recursion in the same round. A wrong estimate costs only speed.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any

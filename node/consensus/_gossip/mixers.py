@@ -6,8 +6,6 @@ rounds, the sum of these vectors over all agents is conserved.
 Arrays are never modified in place, because lockstep runs deliver them by reference.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Generic, TypeVar

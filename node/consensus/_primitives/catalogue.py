@@ -1,7 +1,5 @@
 """The declaration of every consensus algorithm. Validation, runs, checks and tests all derive from it."""
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

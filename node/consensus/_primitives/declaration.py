@@ -1,7 +1,5 @@
 """The properties that a consensus algorithm declares. Scenarios that need an undeclared one are refused."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple

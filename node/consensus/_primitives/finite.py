@@ -1,7 +1,5 @@
 """Run the consensus algorithms that end by themselves, once the size of the graph is known."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """What every consensus algorithm returns and records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ largest estimate. Agents flood that range over the whole topology in windows of 
 estimates that passed the test. Stopping is therefore sound for any schedule and any acceleration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -2,8 +2,6 @@
 time-varying graph each uses its own step count to decide which edges are active.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import numpy as np

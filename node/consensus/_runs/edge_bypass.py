@@ -7,8 +7,6 @@ that was lost on the edge does not bias the result. Every view is connected: a f
 time, and a partition is waited for. The graph must be undirected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

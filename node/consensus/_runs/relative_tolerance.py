@@ -9,8 +9,6 @@ If the range exceeds 1, agents also aim for the same number as an absolute toler
 allows; see ``tolerance_schedule``.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable, Generator, Mapping

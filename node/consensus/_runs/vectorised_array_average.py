@@ -3,8 +3,6 @@
 It has the messages and the bits of ``ArrayAverage``, also with weights and acceleration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Each class mirrors its protocol in rounds mode, where every neighbour's message 
 Operations keep their order, so results are bit-identical. The protocols document the guarantees.
 """
 
-from __future__ import annotations
-
 import abc
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

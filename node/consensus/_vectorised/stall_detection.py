@@ -1,7 +1,5 @@
 """Vectorised stall detection, with the same messages and decisions as ``StallMonitor``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 

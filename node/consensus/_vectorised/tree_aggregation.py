@@ -4,8 +4,6 @@ The messages and results are those of ``aggregate_over_tree``, bit for bit. Agen
 cost almost nothing, so the time does not grow with the depth of the tree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from typing import TYPE_CHECKING
 

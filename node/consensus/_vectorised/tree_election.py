@@ -6,8 +6,6 @@ block, so the messages omit the aggregates. ``VectorisedSpanningTree.sum_beyond_
 afterwards, bit for bit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from functools import partial
 from typing import TYPE_CHECKING

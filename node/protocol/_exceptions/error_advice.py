@@ -1,7 +1,5 @@
 """Describe an exception of a user's code, with the line and with advice on the usual mistakes."""
 
-from __future__ import annotations
-
 import linecache
 import re
 import traceback

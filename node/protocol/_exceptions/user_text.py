@@ -1,7 +1,5 @@
 """Keep what the user's code has said apart from vicinal's words, in which nodes later replace ids."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Reduce an error's traceback to the part that leads through the user's code."""
 
-from __future__ import annotations
-
 import inspect
 import opcode
 import os

@@ -4,8 +4,6 @@ A bundle's broadcast is a pair: one entry for each group of members that are ste
 the stopping rule. Its direct messages are tuples of (sender, receiver, body). Errors name the members.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

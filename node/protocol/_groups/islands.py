@@ -1,7 +1,5 @@
 """Step the islands of a graph side by side. As on a network, each has its own kinds and last round."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

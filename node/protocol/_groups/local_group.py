@@ -1,7 +1,5 @@
 """Step the members of a host group, and exchange their messages with the agents of other hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Most protocols have the same costs in many rounds. A span of such rounds is thre
 the messages and the bytes.
 """
 
-from __future__ import annotations
-
 import base64
 import functools
 import struct

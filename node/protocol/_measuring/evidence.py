@@ -6,8 +6,6 @@ programs that run with ``-W error`` are unaffected. The pytest plugin collects t
 "gap".
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping, ValuesView
 

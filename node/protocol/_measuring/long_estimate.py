@@ -1,7 +1,5 @@
 """An estimate that is too long for rows of the record. The recorder gets it whole, and stores its error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

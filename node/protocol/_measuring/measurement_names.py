@@ -1,7 +1,5 @@
 """The measurements that the recorder accepts: their names, their number and their values."""
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Mapping

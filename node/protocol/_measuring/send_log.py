@@ -5,8 +5,6 @@ once. None is no message, nor is one on a link that is down, and the bytes are t
 bodies alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The public rules of a run whose agents are ``async def`` functions instead of generators."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ each work it out, and it is the same for every algorithm, in every mode and afte
 The rounds that a world takes do not count here, so a function meets the same network as it would without one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from functools import cached_property, lru_cache

@@ -1,7 +1,5 @@
 """What all modes must know of the two ways in which a protocol function stops: alone, or together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

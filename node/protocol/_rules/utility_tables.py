@@ -1,7 +1,5 @@
 """Recognise the utilities of one amount in agents' private inputs, without loading their numerics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Only the user's protocol functions and async agents can have larger messages and
 of mechanisms rely on float64, and their memory estimates on the standard size.
 """
 
-from __future__ import annotations
-
 import functools
 from typing import TYPE_CHECKING
 

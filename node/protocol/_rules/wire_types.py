@@ -1,7 +1,5 @@
 """Find the values whose type the codec changes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The world as the drivers see it: one more peer of every agent, which is in no graph and in no count."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

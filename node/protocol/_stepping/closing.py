@@ -1,7 +1,5 @@
 """Close the generators of agents that have not finished, so that their ``finally`` blocks run."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Base classes by which a bundled protocol declares a property that a driver or stepper must know."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 

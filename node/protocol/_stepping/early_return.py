@@ -1,7 +1,5 @@
 """Let the agents of a protocol return in different rounds."""
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Put the messages of a user's protocol through the codec in lockstep, where they cross no network."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

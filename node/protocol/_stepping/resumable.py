@@ -2,13 +2,12 @@
 snapshot.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from vicinal._base.annotations import read_signature
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._contract import start_protocol
 
@@ -27,7 +26,7 @@ def add_resume_parameter(protocol: Callable[..., Protocol]) -> Callable[..., Pro
         return (yield from start_protocol(protocol, config))
 
     try:
-        inspect.signature(protocol).bind(None, None)
+        read_signature(protocol).bind(None, None)
     except TypeError:
         return from_start
     if is_bundled(protocol) or inspect.isgeneratorfunction(protocol):

@@ -1,7 +1,5 @@
 """Run message validators, and describe rejected messages in the same way for every kind of run."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The derivatives and the rounding error of a function of several amounts, from its values alone."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import TYPE_CHECKING

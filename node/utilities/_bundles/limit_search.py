@@ -1,7 +1,5 @@
 """Newton's search for shares of several goods whose capacities need not be used up."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import suppress
 from typing import TYPE_CHECKING

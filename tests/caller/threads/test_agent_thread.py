@@ -1,7 +1,5 @@
 """Test the agents' thread without signals, and the private names of CPython on which it relies."""
 
-from __future__ import annotations
-
 import asyncio
 import cProfile
 import gc

@@ -1,7 +1,5 @@
 """Stop runs whose step never ends, with real signals to real programs."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

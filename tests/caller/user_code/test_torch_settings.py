@@ -1,7 +1,5 @@
 """Test the notices about PyTorch with a stand-in, so that the suite does not need the library."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test that a failed run shows and stores where the user's code has failed, or is waiting."""
 
-from __future__ import annotations
-
 import asyncio
 import bdb
 import dataclasses

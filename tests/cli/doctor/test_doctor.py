@@ -1,7 +1,5 @@
 """Tests that ``vicinal doctor`` reports problems with a remedy and fails only on required items."""
 
-from __future__ import annotations
-
 import json
 import resource
 import socket

@@ -1,7 +1,5 @@
 """Fixtures that run a Dask scheduler and workers in threads of the test process."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

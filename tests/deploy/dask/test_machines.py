@@ -1,7 +1,5 @@
 """Test runs across emulated machines with separate addresses and 20 ms of latency."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Test that runs on Dask workers give the same result as local runs, even if a worker is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

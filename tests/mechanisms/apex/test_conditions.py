@@ -4,8 +4,6 @@ A fault that affects only some rounds can remain unnoticed. Testing a round cost
 the judge tests one in 50.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A fault in code that APEX's agents share with the replay fails the run, by the scores as stated."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 

@@ -1,7 +1,5 @@
 """Test helpers that build the rules of dynamic games, and random games."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from vicinal._results.judge.result import evaluate_reports

@@ -1,7 +1,5 @@
 """Test that ``vicinal reproduce chapter6`` compares the published claims with computed results."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Compare computed equilibria with closed forms, pinned values and an independent implementation."""
 
-from __future__ import annotations
-
 import itertools
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Test dynamic games with default settings, scaled rewards, and altered results that must be rejected."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

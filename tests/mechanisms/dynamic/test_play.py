@@ -1,8 +1,6 @@
 """Test the dynamic-game protocol: honest runs, deviations, disagreements and invalid scenarios."""
 # ruff: noqa: E501 (tables with one test case per line)
 
-from __future__ import annotations
-
 import json
 import math
 from dataclasses import asdict, replace

@@ -5,8 +5,6 @@ Two agents with two equally likely types share one unit (``corn``). If their rep
 pays ``tax`` to the other. Each also sends a nudge (see ``nudges``) from a finite grid.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

@@ -1,7 +1,5 @@
 """Test Bayesian taxes against pinned values and another solver, and test their verification by agents."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import random

@@ -1,7 +1,5 @@
 """Test ``vicinal reproduce chapter5``: matching claims, known discrepancies and use of the saved results."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -2,8 +2,6 @@
 graph, the agents' preference types and a complete run.
 """
 
-from __future__ import annotations
-
 import math
 
 import pytest

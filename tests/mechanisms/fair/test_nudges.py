@@ -2,8 +2,6 @@
 the bound on a nudge, its effect on misreporting, and its quantisation.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

@@ -1,7 +1,5 @@
 """Test complete fair-sharing runs: invalid scenarios, misreports, broken commitments and random faults."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Compare fair shares and dominant-strategy taxes with an independent solver and published figures."""
 
-from __future__ import annotations
-
 import itertools
 
 import numpy as np

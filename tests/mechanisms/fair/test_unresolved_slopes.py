@@ -1,7 +1,5 @@
 """The judge of ``FairSharing`` does not take the rounding of a user's functions for a slope."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

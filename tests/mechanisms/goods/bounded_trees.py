@@ -1,7 +1,5 @@
 """Run random trees of 3 to 15 agents whose shares have floors and ceilings."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from pathlib import Path

@@ -4,8 +4,6 @@ With ``fractions.Fraction`` the utility u_i(m) is exact, so that its differences
 a polynomial of degree two in the own message when v_i is).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import TYPE_CHECKING, Any

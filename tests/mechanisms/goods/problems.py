@@ -1,7 +1,5 @@
 """Test helpers that build small allocation problems with quadratic or linear utilities, in chosen units."""
 
-from __future__ import annotations
-
 import numpy as np
 
 import vicinal

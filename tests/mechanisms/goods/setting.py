@@ -2,8 +2,6 @@
 with an independent implementation of the same formulas.
 """
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

@@ -2,8 +2,6 @@
 which convergence is not proved.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import numpy as np

@@ -2,8 +2,6 @@
 optimum and with an independent NumPy simulation.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import asdict
 

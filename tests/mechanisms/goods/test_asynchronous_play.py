@@ -1,7 +1,5 @@
 """Tests of asynchronous play: the stopping guarantee under adversarial schedules, and complete runs."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

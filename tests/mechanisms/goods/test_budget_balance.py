@@ -1,7 +1,5 @@
 """Test the budget balance check that is applied to a run's result."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -4,8 +4,6 @@ module ``literal``.
 Properties specific to private goods are in ``test_private_goods_contract``.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

@@ -1,7 +1,5 @@
 """Tests of the contraction bounds for private goods against a numerically computed Jacobian."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from fractions import Fraction

@@ -2,8 +2,6 @@
 that a run gives if a share is negative.
 """
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

@@ -2,8 +2,6 @@
 own and when agents use them in a game.
 """
 
-from __future__ import annotations
-
 import copy
 import itertools
 import math

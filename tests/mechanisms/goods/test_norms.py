@@ -3,8 +3,6 @@
 The references are numerically computed Jacobians and exact arithmetic.
 """
 
-from __future__ import annotations
-
 import math
 from fractions import Fraction
 

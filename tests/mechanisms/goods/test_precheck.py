@@ -2,8 +2,6 @@
 settings that may not converge.
 """
 
-from __future__ import annotations
-
 import json
 
 import networkx as nx

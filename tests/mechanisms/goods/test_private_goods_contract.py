@@ -3,8 +3,6 @@
 Properties shared with public goods are in ``test_contract_properties``.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

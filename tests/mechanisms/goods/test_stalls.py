@@ -1,7 +1,5 @@
 """Test that all agents stop together and report the reason when best-response dynamics cannot converge."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal.interface.registry import block_of, protocol_of

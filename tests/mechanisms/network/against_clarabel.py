@@ -1,7 +1,5 @@
 """Compare vicinal's central solver with Clarabel on a random network."""
 
-from __future__ import annotations
-
 from tests.mechanisms.network.instances import sample_family_network, valuation_spec
 from vicinal.mechanisms.network._evaluation import cvxpy_optimum
 from vicinal.mechanisms.network._evaluation.optimum import (

@@ -4,8 +4,6 @@ Checking once per round is not enough: neighbours can be in different rounds, an
 its share. The loads are therefore checked whenever any agent's amount changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Build and measure profiles of all agents' messages in the network mechanisms, outside any run."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Test the price rule "adaptive", to which the default rule falls back."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import math

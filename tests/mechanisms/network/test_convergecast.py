@@ -2,8 +2,6 @@
 gives bit-identical results, also under faults.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from functools import cache

@@ -1,7 +1,5 @@
 """Pin the price moves and payoffs of five agents that share one link. The numbers are vicinal's own."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -2,8 +2,6 @@
 the errata to the thesis describe.
 """
 
-from __future__ import annotations
-
 import itertools
 
 import numpy as np

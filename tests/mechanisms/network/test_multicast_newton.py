@@ -2,8 +2,6 @@
 protocol.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

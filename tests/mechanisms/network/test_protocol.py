@@ -2,8 +2,6 @@
 handles faults and malformed messages.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from dataclasses import replace

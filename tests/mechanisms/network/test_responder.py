@@ -2,8 +2,6 @@
 converge.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 

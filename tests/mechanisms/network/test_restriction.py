@@ -2,8 +2,6 @@
 without them.
 """
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """End-to-end tests of network scenarios, in virtual time and over a real broker."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import json

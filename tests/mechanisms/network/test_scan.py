@@ -4,8 +4,6 @@ Its vectorised payoffs must match the mechanisms' tax rules. Its result must be 
 a fine grid.
 """
 
-from __future__ import annotations
-
 import itertools
 
 import numpy as np

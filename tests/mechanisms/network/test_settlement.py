@@ -2,8 +2,6 @@
 strong budget balance the taxes must sum to zero, and the allocation must not change.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from functools import cache

@@ -2,8 +2,6 @@
 equilibrium. Eta weights the tax term for a link's unused capacity.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import re

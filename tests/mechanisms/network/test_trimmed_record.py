@@ -2,8 +2,6 @@
 outcome, and those extra iterations must be left out.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from vicinal._results.record.measurements.batch import TelemetryBatch

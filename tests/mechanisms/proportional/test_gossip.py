@@ -1,7 +1,5 @@
 """Test the market in which no single agent collects the bids, and players sum them among themselves."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mechanisms.proportional.markets import play, solve_with_cvxpy

@@ -2,8 +2,6 @@
 responses, and send malformed messages.
 """
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Markets take costs as people write them: with a constant, with a vast capacity, or free."""
 
-from __future__ import annotations
-
 import pytest
 
 import vicinal

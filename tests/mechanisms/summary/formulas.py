@@ -4,8 +4,6 @@ Nothing here uses the code under test; the tree is networkx's, messages are dict
 and ``Literal.message`` translate to and from the layout of the code.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -2,8 +2,6 @@
 The tests cover both single agents and whole networks.
 """
 
-from __future__ import annotations
-
 import math
 
 import networkx as nx

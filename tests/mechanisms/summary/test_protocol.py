@@ -1,7 +1,5 @@
 """Test that the complete protocol of the ``summary`` mechanism reaches the centrally computed optimum."""
 
-from __future__ import annotations
-
 import copy
 import math
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Tests of the number of rounds that the summary mechanism needs on whole networks."""
 
-from __future__ import annotations
-
 import networkx as nx
 import numpy as np
 import pytest

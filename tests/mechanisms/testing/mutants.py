@@ -1,7 +1,5 @@
 """Mutants of the private-goods mechanism, each with one deliberate defect."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Test that ``vicinal check`` detects altered fields in the recorded outcome of every built-in mechanism."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.runner.check import tampering

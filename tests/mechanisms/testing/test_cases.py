@@ -2,8 +2,6 @@
 on the units in which quantities and money are measured.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that the tutorial's market mechanism passes the conformance checks."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 from pathlib import Path

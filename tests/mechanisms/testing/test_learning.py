@@ -2,8 +2,6 @@
 (mutant) fails the expected check.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

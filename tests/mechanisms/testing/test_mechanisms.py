@@ -2,8 +2,6 @@
 (mutant) fails only the expected checks.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

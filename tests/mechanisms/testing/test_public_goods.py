@@ -2,8 +2,6 @@
 utilities.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods

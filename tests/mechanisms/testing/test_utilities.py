@@ -2,8 +2,6 @@
 fails the expected check.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests of ratio consensus, Metropolis averaging and flow updating: invariants, faults and restarts."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -2,8 +2,6 @@
 tree.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 bit-identical results and finish in the same round.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from fractions import Fraction

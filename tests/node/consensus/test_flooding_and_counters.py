@@ -2,8 +2,6 @@
 protocols from snapshots.
 """
 
-from __future__ import annotations
-
 import copy
 import itertools
 import struct

@@ -1,7 +1,5 @@
 """Tests shared by all consensus protocols: snapshots, encoding, validation and complete runs."""
 
-from __future__ import annotations
-
 import copy
 import json
 import math

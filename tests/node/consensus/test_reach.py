@@ -2,8 +2,6 @@
 the graph.
 """
 
-from __future__ import annotations
-
 import networkx as nx
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Test that the consensus protocols, and NumPy models of them, converge in the expected number of rounds."""
 
-from __future__ import annotations
-
 import random
 import statistics
 

@@ -1,7 +1,5 @@
 """Test the results and round counts of the consensus scenarios that ship with vicinal."""
 
-from __future__ import annotations
-
 import statistics
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests of commit and reveal: all agents learn the same values and identify the same cheaters."""
 
-from __future__ import annotations
-
 import hashlib
 
 import networkx as nx

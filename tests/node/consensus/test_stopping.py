@@ -4,8 +4,6 @@ The stopping rule ``windows`` compares all agents' estimates at regular interval
 must preserve its guarantees for asynchronous agents.
 """
 
-from __future__ import annotations
-
 import networkx as nx
 import pytest
 from hypothesis import given, settings

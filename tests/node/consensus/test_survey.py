@@ -2,8 +2,6 @@
 needs less flooding.
 """
 
-from __future__ import annotations
-
 import itertools
 
 import networkx as nx

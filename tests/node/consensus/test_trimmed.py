@@ -2,8 +2,6 @@
 cannot tolerate the Byzantine agents are refused.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 

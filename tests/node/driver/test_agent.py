@@ -2,8 +2,6 @@
 messages or a virtual network with faults.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests of asynchronous mode, in which each tick uses the newest message from each neighbour."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

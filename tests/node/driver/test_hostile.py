@@ -1,7 +1,5 @@
 """Tests that bound the damage from a hostile neighbour whose messages are well formed."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests of how the failure detector raises and clears suspicions."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 

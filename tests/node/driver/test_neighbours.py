@@ -1,7 +1,5 @@
 """Test that agents exclude failed neighbours and readmit them, also after wrongly suspecting a failure."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -2,8 +2,6 @@
 measured round-trip time.
 """
 
-from __future__ import annotations
-
 import math
 import random
 

@@ -1,7 +1,5 @@
 """Test that an agent that is killed at any moment recovers, and that the run's result is unchanged."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

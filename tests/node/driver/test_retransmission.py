@@ -1,7 +1,5 @@
 """Tests of when agents request retransmissions and how neighbours answer."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests of batching, retransmitting and restoring telemetry."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

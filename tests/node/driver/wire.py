@@ -1,7 +1,5 @@
 """A harness that drives one agent with scripted messages from its two neighbours."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Tests of reconnection and of the limit on concurrent connection attempts."""
 
-from __future__ import annotations
-
 import asyncio
 
 from vicinal.broker.transport import Address, BrokerUnreachable

@@ -4,8 +4,6 @@ event loop.
 The tests use virtual time, so their counts do not depend on the machine's load.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """Test what an agent without a runner says while it waits."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of message validators, and of decoding payloads that have one malformed element."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Tests of the wrapper for user-defined utilities: gradient inversion, validation and error messages."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 

@@ -4,8 +4,6 @@ Prices and ridges range from tiny to huge. A demand must satisfy |grad v(x) - ri
 |price|), or be exact up to rounding where that is impossible.
 """
 
-from __future__ import annotations
-
 import math
 
 import numpy as np

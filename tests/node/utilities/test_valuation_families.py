@@ -1,7 +1,5 @@
 """Each family of valuations means what it declares."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import networkx as nx
 import numpy as np
@@ -21,8 +22,10 @@ from vicinal.mechanisms.testing import round_number_case
 from vicinal.runner._check.run_checks import final_report_checks
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
 from vicinal.runner._virtual.virtual_time import run_virtual
-from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+if TYPE_CHECKING:
+    from vicinal.topologies import LoadedScenario
 
 
 @dataclass(frozen=True)

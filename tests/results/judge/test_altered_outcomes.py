@@ -4,8 +4,6 @@ The cases come from the registry, so a new mechanism fails here until ``SENSITIV
 table holds plain numbers: if they were read from the results, they would follow a widened tolerance.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

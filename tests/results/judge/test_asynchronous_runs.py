@@ -1,7 +1,5 @@
 """Tests of evaluating asynchronous runs, whose agents stop after different numbers of ticks."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal._results.judge.result import evaluate_reports

@@ -1,7 +1,5 @@
 """Tests of deriving connected components from the agents' reports and detecting contradictions."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal import run

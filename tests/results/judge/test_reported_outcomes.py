@@ -1,7 +1,5 @@
 """Test how a run treats an agent whose reported outcome is not what the mechanism's rules give."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

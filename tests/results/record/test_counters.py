@@ -1,7 +1,5 @@
 """Test that an agent's message counters are summed across its restarts."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal import run

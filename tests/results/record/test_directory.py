@@ -1,7 +1,5 @@
 """Tests of run ids and of creating the run directory."""
 
-from __future__ import annotations
-
 import json
 import re
 

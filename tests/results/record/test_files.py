@@ -1,7 +1,5 @@
 """Tests of atomic file writes and of JSON read errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal._base.system.atomic_files import replace_atomically

@@ -1,7 +1,5 @@
 """Test the Parquet files that hold a run's measurements, and the recorder process that writes them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

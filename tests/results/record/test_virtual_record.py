@@ -1,7 +1,5 @@
 """Test that injected faults do not change the measurements recorded by a run in virtual time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Helpers that copy a run directory and tamper with individual values in it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Test the exit codes and JSON output of ``vicinal check``, and its errors for damaged run directories."""
 
-from __future__ import annotations
-
 import json
 import sys
 

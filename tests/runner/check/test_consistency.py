@@ -1,7 +1,5 @@
 """Test the checks of ``vicinal check`` that apply to every mechanism."""
 
-from __future__ import annotations
-
 import json
 
 import networkx as nx

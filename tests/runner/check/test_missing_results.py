@@ -1,7 +1,5 @@
 """Test that ``vicinal check`` fails, as ``vicinal run`` does, if an agent ends without a valid result."""
 
-from __future__ import annotations
-
 import pytest
 
 from vicinal import run

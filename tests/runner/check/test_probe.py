@@ -2,8 +2,6 @@
 agent has excess permissions.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 

@@ -2,8 +2,6 @@
 Also test the numerical search for profitable deviations.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

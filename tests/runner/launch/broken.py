@@ -2,8 +2,6 @@
 ``vicinal.runner._launch.broker_run.LaunchSettings.protocol``.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import Say

@@ -1,7 +1,5 @@
 """Helpers that run ``vicinal`` in its own process group and capture its output in files."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Fixtures for tests with real processes, including a check that no process outlives its test."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

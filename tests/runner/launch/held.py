@@ -1,7 +1,5 @@
 """A protocol wrapper that blocks an agent in a given round until the test releases it."""
 
-from __future__ import annotations
-
 import math
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Helpers that start a run in the test's event loop and expose the runner's internals."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Scheduling of faults by round instead of by time, so that they hit mid-run on any machine."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Inspection of the processes that the tests started, including orphans."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

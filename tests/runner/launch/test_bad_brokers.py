@@ -1,7 +1,5 @@
 """Tests that unusable brokers and options give exit code 2, one message and no leftover processes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """Test that ``run_async`` can be cancelled at any moment and leaves no process or open socket behind."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -1,7 +1,5 @@
 """Tests of `vicinal cut` and `vicinal heal` on a live run."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

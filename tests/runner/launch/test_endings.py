@@ -1,7 +1,5 @@
 """Test that an aborted run stops all processes, leaves readable telemetry and reports the cause."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

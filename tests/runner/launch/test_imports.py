@@ -1,7 +1,5 @@
 """Test that ``vicinal --help`` and agent processes import no heavy modules, so that they start fast."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Tests that misbehaving clients with valid credentials cannot change the outcome of a run."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import secrets

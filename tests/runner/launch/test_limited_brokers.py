@@ -2,8 +2,6 @@
 broker that meets only the minimum requirements.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

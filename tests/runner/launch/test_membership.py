@@ -1,7 +1,5 @@
 """Tests of agents that crash permanently, leave or join late, with real processes and a broker."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

@@ -1,7 +1,5 @@
 """Test that agents may be called "recorder", "observer" or "host-0", like the run's own broker users."""
 
-from __future__ import annotations
-
 import pyarrow.parquet as parquet
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests that runs reach the optimum, with bit-identical results in every execution mode."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Tests that an agent's private input exists only in its own process and in the runner."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Tests of how the runner starts and stops the recorder process."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

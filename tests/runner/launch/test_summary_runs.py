@@ -2,8 +2,6 @@
 killed.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.runner.launch.stage import strike_in_rounds

@@ -1,7 +1,5 @@
 """Tests of a custom learning dynamic with real processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.runner.launch.commands import NO_PLOT

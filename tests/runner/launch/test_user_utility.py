@@ -1,7 +1,5 @@
 """Test that agent processes import a custom utility class and check its declared bounds on curvature."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

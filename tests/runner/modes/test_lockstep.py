@@ -2,8 +2,6 @@
 simulated network. Also test when lockstep mode is chosen or refused.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A short example protocol in which agents find the oldest agent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

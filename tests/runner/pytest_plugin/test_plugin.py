@@ -1,7 +1,5 @@
 """Test the plugin's fixture ``embedded_broker``, and the networks of ``tests/harness``."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Fixtures that provide finished runs of several scenarios to the figure tests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

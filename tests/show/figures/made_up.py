@@ -1,7 +1,5 @@
 """Synthetic measurements of a run that converges at a known rate, for the figure tests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Tests of the ``vicinal plot`` command line: output paths and error messages."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from typing import TYPE_CHECKING

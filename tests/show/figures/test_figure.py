@@ -1,7 +1,5 @@
 """Tests that figures are drawn for every kind of run, atomically and reproducibly."""
 
-from __future__ import annotations
-
 import importlib
 import itertools
 import re

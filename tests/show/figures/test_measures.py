@@ -1,7 +1,5 @@
 """Tests of the distance from the optimum and of the observed convergence rate."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

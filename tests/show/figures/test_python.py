@@ -1,7 +1,5 @@
 """Tests of the Python plotting API: ``vicinal.plot`` and ``Result.plot``."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

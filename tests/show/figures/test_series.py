@@ -1,7 +1,5 @@
 """Tests that the plotted series of real runs agree with their results."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Fixtures for page tests: a recorded run, a page server and a headless browser."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

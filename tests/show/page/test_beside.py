@@ -1,7 +1,5 @@
 """Tests of ``vicinal run --page``, which serves the page before, during and after the run."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

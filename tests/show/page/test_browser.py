@@ -1,7 +1,5 @@
 """Tests of the page in Chromium, with a recorded run and a live one."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Tests of the ``vicinal page`` command line and of the event log."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Test that the web page's server tracks a live run through a read-only connection to the MQTT broker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

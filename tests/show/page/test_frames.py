@@ -1,7 +1,5 @@
 """Test the downsampling of a run's measurements into the frames that the web page replays."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 from typing import TYPE_CHECKING

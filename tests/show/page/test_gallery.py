@@ -1,7 +1,5 @@
 """Tests of listing the runs in a folder and opening them by name."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

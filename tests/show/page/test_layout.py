@@ -1,7 +1,5 @@
 """Tests of the graph layout."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

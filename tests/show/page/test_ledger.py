@@ -1,7 +1,5 @@
 """Test the web page that shows a member's ledger of decisions, while that ledger is being written."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tests that a saved page is self-contained, makes no network requests and has no private data."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

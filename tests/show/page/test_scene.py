@@ -1,7 +1,5 @@
 """Tests of loading valid and damaged run directories for the page."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Tests of the page server: routes, host checks, security headers and event streams."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

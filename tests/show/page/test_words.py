@@ -2,8 +2,6 @@
 links.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The ``ocpp`` package validates every message in both directions against the offi
 evaluates profiles by itself, pauses below 6 A, and misbehaves as its attributes say.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -1,7 +1,5 @@
 """Test the parts of the OCPP link that do no networking: profiles, meter values and settings."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the OCPP link against a charge point, over a real WebSocket but with a clock that the test moves."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

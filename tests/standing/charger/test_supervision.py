@@ -1,7 +1,5 @@
 """Test that the link notices chargers that misbehave, and that a member's claim follows its car."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import UTC, datetime

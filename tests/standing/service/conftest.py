@@ -2,8 +2,6 @@
 tools as the agents' owners would.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

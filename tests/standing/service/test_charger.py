@@ -1,7 +1,5 @@
 """Test ``vicinal agent --ocpp`` on a real broker. tests/standing/charger has the details of the link."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Run the examples in the documentation pages about standing networks and Home Assistant."""
 
-from __future__ import annotations
-
 import json
 import sys
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Test ``vicinal ledger`` on ledgers with known entries."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

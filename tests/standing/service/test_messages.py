@@ -2,8 +2,6 @@
 devices.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Test the operator's commands, ``vicinal network ...``."""
 
-from __future__ import annotations
-
 import logging
 import shutil
 import signal

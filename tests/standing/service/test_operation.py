@@ -1,7 +1,5 @@
 """Test running a standing network as a service: reloads, renewals, file owners, logs and systemd units."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Test ``vicinal agent`` and ``vicinal network broker`` as processes."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

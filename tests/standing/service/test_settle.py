@@ -1,7 +1,5 @@
 """Test statements, ``vicinal settle``, and the same comparison in ``vicinal ledger``."""
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

@@ -1,7 +1,5 @@
 """Test an owner's MQTT topics with mosquitto_pub and mosquitto_sub."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

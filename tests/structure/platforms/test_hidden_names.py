@@ -2,8 +2,6 @@
 features that are unavailable on those systems.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -2,8 +2,6 @@
 utility parameters.
 """
 
-from __future__ import annotations
-
 import math
 
 import pytest

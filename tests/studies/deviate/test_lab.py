@@ -2,8 +2,6 @@
 test that no unilateral deviation from the equilibrium gains.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 

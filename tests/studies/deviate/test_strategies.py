@@ -2,8 +2,6 @@
 relays to its neighbours.
 """
 
-from __future__ import annotations
-
 import itertools
 
 import numpy as np

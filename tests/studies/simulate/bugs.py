@@ -2,8 +2,6 @@
 realistic bugs. The simulator must detect each bug.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

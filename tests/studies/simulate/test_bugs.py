@@ -2,8 +2,6 @@
 correct implementations.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

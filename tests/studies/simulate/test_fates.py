@@ -1,7 +1,5 @@
 """Test the effect of each kind of fault on messages and agents in the virtual network."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

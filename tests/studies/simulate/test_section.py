@@ -1,8 +1,6 @@
 """Test the validation, error messages and event schedule of a scenario's ``[faults]`` section."""
 # ruff: noqa: E501 (the table has one error case per line)
 
-from __future__ import annotations
-
 import json
 
 import pytest

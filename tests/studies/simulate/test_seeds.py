@@ -1,7 +1,5 @@
 """Test the simulator on a sample of seeds, including its determinism and its output."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Test the output, resumption and errors of ``vicinal sweep`` through the command line."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

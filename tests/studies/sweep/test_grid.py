@@ -1,7 +1,5 @@
 """Test the parsing, expansion and validation of sweep grids."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from functools import partial

@@ -1,7 +1,5 @@
 """Test running and plotting parameter sweeps through the Python API."""
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Test that a sweep's confidence intervals match SciPy's, and contain the true mean as often as claimed."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from scipy import stats

@@ -1,7 +1,5 @@
 """Replace a file completely or not at all."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

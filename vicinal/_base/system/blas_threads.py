@@ -1,7 +1,5 @@
 """Limit BLAS to one thread, as in the agents' processes. A sum that threads share is rounded differently."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Start, watch and kill child processes in the same way on Linux, macOS and Windows."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -4,8 +4,6 @@ They name the running interpreter and the packages themselves. vicinal is not on
 environment's pip for an extra of vicinal would fail, or fetch an unrelated project.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

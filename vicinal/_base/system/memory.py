@@ -1,7 +1,5 @@
 """Find out how much more memory this process and its children may use, and release unused memory."""
 
-from __future__ import annotations
-
 import errno
 import gc
 import math

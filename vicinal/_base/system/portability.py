@@ -1,7 +1,5 @@
 """Portable versions of the system calls that differ between Linux, macOS and Windows."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import logging

@@ -1,7 +1,5 @@
 """Count the processors that are available to this process."""
 
-from __future__ import annotations
-
 import math
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Replace signal handlers for the length of a ``with`` block."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import threading

@@ -5,8 +5,6 @@ reaches the terminal in another way may write over the progress. That includes a
 class, and a handler of ``logging`` that was made earlier. The cure for those is to show no progress.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

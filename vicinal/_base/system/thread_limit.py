@@ -1,7 +1,5 @@
 """Recognise the limit on processes and threads, whose own errors do not name it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -1,7 +1,5 @@
 """Tell a Python caller where the key of a scenario goes."""
 
-from __future__ import annotations
-
 import re
 
 from vicinal._base.spelling import choose_spelling

@@ -3,8 +3,6 @@
 The constants are fitted to the measurements of benchmarks/memory.py; see docs/reference/limits.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial

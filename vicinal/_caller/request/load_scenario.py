@@ -1,7 +1,5 @@
 """Load the scenario and parse the seeds that a user names, and report errors as ``UserError``."""
 
-from __future__ import annotations
-
 import os.path
 import re
 from collections.abc import Sequence

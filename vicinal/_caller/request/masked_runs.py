@@ -1,7 +1,5 @@
 """Refuse the ways of running a scenario that would defeat its masked sums."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.errors import UserError

@@ -1,7 +1,5 @@
 """The receivers of notices, and the effects of a scenario's section ``[notices]``."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import time

@@ -1,7 +1,5 @@
 """Advise a run that has too many processes or connections how to get fewer."""
 
-from __future__ import annotations
-
 from vicinal._base.spelling import spell_option, spell_override
 
 

@@ -1,7 +1,5 @@
 """Build the values that have no expression of their own. A written module copies these functions."""
 
-from __future__ import annotations
-
 
 def restore_instance(cls: type, /, **attributes: object) -> object:
     """Return an instance with these attributes, without calling its constructor."""

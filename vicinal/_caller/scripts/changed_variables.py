@@ -5,8 +5,6 @@ The script's text shows only the names that it assigns to, and ``self.rate = 1``
 Unlike that of ``fresh_import``, this process has the program's folder, arguments and environment.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import os

@@ -7,8 +7,6 @@ This digest misses what code fetches while it runs, such as an environment varia
 computes, or the state and the version of a library.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import copyreg

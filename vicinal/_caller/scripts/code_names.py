@@ -1,7 +1,5 @@
 """Find the global variables and the modules that bytecode names."""
 
-from __future__ import annotations
-
 import dis
 import functools
 from types import CodeType

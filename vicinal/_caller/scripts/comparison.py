@@ -4,8 +4,6 @@ Unlike the digests behind the notices on shared state, these cover all of a valu
 functions and classes wherever it stands in a file.
 """
 
-from __future__ import annotations
-
 import copyreg
 import dis
 import functools

@@ -1,7 +1,5 @@
 """Read the type hints that Python evaluates only on demand, as it does from version 3.14."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from types import FunctionType

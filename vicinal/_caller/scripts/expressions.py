@@ -1,7 +1,5 @@
 """Tell what a piece of source text reads, and whether it would give a live value on any machine."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import inspect

@@ -3,8 +3,6 @@
 The import runs in a new process, without this program's folder, arguments and environment.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 import json

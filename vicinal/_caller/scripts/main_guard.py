@@ -1,7 +1,5 @@
 """Keep the workers of a process pool from running a script again that has no ``__main__`` guard."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import re

@@ -4,7 +4,6 @@ The live objects decide what the module holds, and the source text only how it i
 be wrong, so ``fresh_import`` must compare it with them.
 """
 
-from __future__ import annotations
 import __future__
 
 import ast

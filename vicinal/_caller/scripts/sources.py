@@ -1,7 +1,5 @@
 """Find definitions in the source text of a script, or of the cells that a notebook has executed."""
 
-from __future__ import annotations
-
 import ast
 import functools
 import itertools

@@ -1,7 +1,5 @@
 """Write a live value as an expression."""
 
-from __future__ import annotations
-
 import argparse
 import collections
 import dataclasses

@@ -1,7 +1,5 @@
 """Find what code takes from this machine and this program when it runs: files, environment and settings."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

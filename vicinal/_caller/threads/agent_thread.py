@@ -4,8 +4,6 @@ The main thread would be simpler to interrupt. But it runs an event loop, so a s
 ``asyncio.run``, and settings of the caller's thread, such as ``torch.autocast``, would change the results.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

@@ -1,7 +1,5 @@
 """Wait for a coroutine from synchronous code, even if the thread already runs an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Coroutine

@@ -1,7 +1,5 @@
 """Pass on what belongs to the caller's thread when its work moves to another thread."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import sys

@@ -1,7 +1,5 @@
 """How long a run that has been asked to stop waits for the step that an agent is computing."""
 
-from __future__ import annotations
-
 import math
 import time
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ A ``KeyboardInterrupt`` strikes anywhere. A ``finally`` block may then fail on h
 may wrap it in an error of its own, and Python itself drops one that strikes in a finalizer.
 """
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Name and interrupt the steps that keep the workers of a process pool from stopping."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math

@@ -1,7 +1,5 @@
 """The process pool of sweeps, simulations and reproductions."""
 
-from __future__ import annotations
-
 import itertools
 import multiprocessing
 import os

@@ -3,8 +3,6 @@
 A second thread looks at the stack now and then, so the steps themselves cost nothing more.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Read a thread's stack, to name the step that it computes and the modules that it is importing."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import logging

@@ -1,10 +1,7 @@
 """The traceback through the user's code that belongs to a failed run, in whichever process it was raised."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
-import inspect
 import linecache
 import re
 from collections.abc import Callable, Mapping
@@ -12,6 +9,7 @@ from traceback import walk_tb
 from types import TracebackType
 from typing import ParamSpec, TypeVar
 
+from vicinal._base.annotations import read_signature
 from vicinal.node._user_code.source_files import find_cell_label, is_user_file
 from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, keep_user_texts
 from vicinal.node.protocol._exceptions.user_traceback import (
@@ -48,7 +46,7 @@ def with_short_traceback(function: Callable[_Arguments, _Returned]) -> Callable[
             keep_only_user_frames(interrupt)
             raise
 
-    vars(call)["__signature__"] = inspect.signature(function)  # getfullargspec ignores __wrapped__
+    vars(call)["__signature__"] = read_signature(function)  # getfullargspec ignores __wrapped__
     return call
 
 

@@ -1,7 +1,5 @@
 """Detect edits to the user's modules and included files during a run."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 PyTorch is never imported for this.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

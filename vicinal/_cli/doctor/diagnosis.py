@@ -1,7 +1,5 @@
 """The result type of the diagnostics in ``vicinal doctor``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Check the machine's resource limits, directories, disk, clock and local networking."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Check the versions of Python and the dependencies, and look for optional programs."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

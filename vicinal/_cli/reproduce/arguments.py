@@ -1,7 +1,10 @@
 """The arguments of ``vicinal reproduce``. Unlike the command itself, they are quick to import."""
 
-import argparse
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import argparse
 
 DESCRIPTION = """\
 Rerun the numerical experiments of a publication with vicinal's agents, record

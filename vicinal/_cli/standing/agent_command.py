@@ -1,7 +1,5 @@
 """``vicinal agent``: run one member of a standing network."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

@@ -1,7 +1,5 @@
 """``vicinal ledger``: show, export and compare the ledgers of a standing network's members."""
 
-from __future__ import annotations
-
 import argparse
 import datetime
 import re

@@ -2,8 +2,6 @@
 grow with the ledgers.
 """
 
-from __future__ import annotations
-
 import csv
 import datetime
 import json

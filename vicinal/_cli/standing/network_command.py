@@ -1,7 +1,5 @@
 """``vicinal network``: set up a standing network, run its broker and change its members."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

@@ -1,7 +1,5 @@
 """Standard streams for commands that run for months: they lose lines while a disk is full, and then go on."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

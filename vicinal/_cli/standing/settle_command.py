@@ -1,7 +1,5 @@
 """``vicinal settle``: work out the bills of a standing network from its members' statements."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import sys

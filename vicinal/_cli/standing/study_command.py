@@ -1,7 +1,5 @@
 """``vicinal run NETWORK --inputs TABLE --virtual``: study a standing network in virtual time."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

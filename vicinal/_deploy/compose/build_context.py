@@ -3,8 +3,6 @@
 Docker sends the whole folder to its engine. It is therefore separate from the project's secrets and runs.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

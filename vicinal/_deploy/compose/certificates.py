@@ -4,8 +4,6 @@ The authority's private key would allow impersonating the broker and is not need
 never written to disk. Renewing certificates creates a new authority.
 """
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 from collections.abc import Sequence

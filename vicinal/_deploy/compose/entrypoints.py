@@ -4,8 +4,6 @@
 then stops the other services. ``page COMMAND...`` serves the page of each new run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

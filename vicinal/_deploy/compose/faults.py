@@ -5,8 +5,6 @@ in the recorder. To kill the broker, the recorder shares its process namespace. 
 to the Docker engine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING

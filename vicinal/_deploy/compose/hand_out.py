@@ -1,7 +1,5 @@
 """``vicinal.compose``: write a call's code and scenario as files, and a project around them."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ vicinal is on no package index, and the URL that it was installed from may hold 
 therefore takes the installed files, and of the metadata only what the original wheel had.
 """
 
-from __future__ import annotations
-
 import base64
 import csv
 import hashlib

@@ -1,7 +1,5 @@
 """Memory limits of containers and pods."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Without this check, the user would learn of them only after the images are built, which takes minutes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from importlib import metadata

@@ -1,7 +1,5 @@
 """Choose the requirements that give a project's images the packages which are installed here."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator, Sequence

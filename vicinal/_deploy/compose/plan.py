@@ -1,7 +1,5 @@
 """Plan a deployment: its processes, their broker permissions and their configuration files."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

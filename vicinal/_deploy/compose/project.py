@@ -1,7 +1,5 @@
 """Write the files of a Compose project. Only the owner can read the secrets."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

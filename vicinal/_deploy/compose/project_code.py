@@ -1,7 +1,5 @@
 """Collect the code of a call as files that work without the script, or say why that is not possible."""
 
-from __future__ import annotations
-
 import importlib.util
 import sys
 import tempfile

@@ -4,8 +4,6 @@ pip interprets the file during the build. This module only removes vicinal itsel
 lists, and refuses what a build cannot reach.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

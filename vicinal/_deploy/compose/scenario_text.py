@@ -1,7 +1,5 @@
 """Write a loaded scenario as a file that a person can read and edit."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

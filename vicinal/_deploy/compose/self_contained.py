@@ -5,8 +5,6 @@ the recorder has finished, so that the next ``docker compose up`` starts a new r
 the page stays, to show the result.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal._deploy.compose.memory_limits import OOM_KILL_TEST

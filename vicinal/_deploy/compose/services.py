@@ -1,7 +1,5 @@
 """Translate a deployment plan into a Compose document."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal._deploy.compose.faults import CONTROL_PORT, broker_fault_settings

@@ -1,7 +1,5 @@
 """The file ``setup.json``, from which a self-contained Compose project generates its secrets."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Sequence

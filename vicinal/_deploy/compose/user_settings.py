@@ -1,7 +1,5 @@
 """Respect the Compose files and the settings that the user has in a project's folder."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

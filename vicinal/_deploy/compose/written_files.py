@@ -1,7 +1,5 @@
 """Replace the files that an earlier ``vicinal.compose`` wrote, but never lose an edit."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator, Mapping

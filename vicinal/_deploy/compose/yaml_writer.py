@@ -1,7 +1,5 @@
 """Write readable YAML, with keys in insertion order and shared settings as anchors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 The scheduler holds a copy for each worker. Only an upload after a restart counts towards ``step_timeout``.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

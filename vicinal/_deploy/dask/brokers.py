@@ -1,7 +1,5 @@
 """Set up the broker for a run on Dask workers: external, local, or one server per machine."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import tempfile

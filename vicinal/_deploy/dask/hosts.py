@@ -1,7 +1,5 @@
 """Start agent processes on Dask workers, monitor them, and restart those that are lost."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

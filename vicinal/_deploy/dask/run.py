@@ -4,8 +4,6 @@ As in a Compose project, the agents stop by themselves and publish their final r
 the reports as ``vicinal record`` does.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack

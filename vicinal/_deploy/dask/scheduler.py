@@ -1,7 +1,5 @@
 """A minimal client for an existing Dask scheduler and its workers."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib.metadata
 import logging

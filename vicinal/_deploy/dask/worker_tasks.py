@@ -5,8 +5,6 @@ the scheduler has cancelled the task because the command is gone, or the worker 
 task slot. If a worker dies, its processes end too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Translate a deployment plan into Kubernetes objects: agents, broker, recorder and network policies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

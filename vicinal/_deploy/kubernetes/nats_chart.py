@@ -1,7 +1,5 @@
 """Values for the official NATS Helm chart (github.com/nats-io/k8s), an alternative to Mosquitto."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._deploy.compose.plan import BROKER, CLUSTER_SERVERS, NATS_USERS_FILE, PORT

@@ -1,7 +1,5 @@
 """Building blocks shared by all Kubernetes pods of a deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

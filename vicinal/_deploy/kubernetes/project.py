@@ -1,7 +1,5 @@
 """Write the files of a Kubernetes deployment. Only the owner can read the secrets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Run the agents of a folder that ``vicinal deploy machines`` wrote."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

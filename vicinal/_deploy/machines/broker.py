@@ -1,7 +1,5 @@
 """Run Mosquitto with the configuration that ``vicinal deploy machines`` wrote."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, NoReturn
 

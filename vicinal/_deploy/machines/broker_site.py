@@ -1,7 +1,5 @@
 """Interpret the option ``--at``, which says where the broker of a deployment is."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ needs after a restart in ``state/<run id>``, and the recorder writes to ``runs/<
 the agents' settings and the scenario once more for each seed.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The process of a folder's agents, which follows the recorder and leaves if its folder must not run."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

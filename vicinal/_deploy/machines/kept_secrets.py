@@ -1,7 +1,5 @@
 """Read the passwords and certificates of existing folders, for ``--keep-secrets``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

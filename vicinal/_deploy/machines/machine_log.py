@@ -1,7 +1,5 @@
 """What an agent's machine contributes to the record: its code, its software and the state of its clock."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -2,8 +2,6 @@
 of a run's, so that they also reach a machine that is in another run, or has an outdated folder.
 """
 
-from __future__ import annotations
-
 from dataclasses import astuple, dataclass
 from typing import Self
 

@@ -1,7 +1,5 @@
 """Write a folder for each process of a deployment on machines. Only the owner can read the secrets."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Record a run with the folder that ``vicinal deploy machines`` wrote."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The recorder's part in one run on machines: its directory, and the receipts for the agents."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """The IP addresses of simulated agents, and the answers to their look-ups."""
 
-from __future__ import annotations
-
 import functools
 import ipaddress
 import socket

@@ -1,7 +1,5 @@
 """Collect garbage at points that the seed determines, because finalizers close connections."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import threading

@@ -4,8 +4,6 @@ The methods are replaced in their classes, which reaches existing objects and ev
 An audit hook could not be removed again, and would slow down all code.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from ssl import SSLContext, SSLObject, SSLSocket

@@ -1,7 +1,5 @@
 """``mqtt_broker``: the sockets, timers and store through which the broker runs as a simulated agent."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import socket

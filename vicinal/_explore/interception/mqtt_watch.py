@@ -1,7 +1,5 @@
 """Recognise the connections that carry MQTT, and keep the captions of their segments for the trace."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

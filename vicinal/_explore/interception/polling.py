@@ -4,8 +4,6 @@ Under ``intercept="full"``, they answer for simulated sockets if that needs no w
 the operating system answers, with a notice. In a program's thread, they answer and wait.
 """
 
-from __future__ import annotations
-
 import select
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any

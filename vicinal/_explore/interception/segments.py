@@ -1,7 +1,5 @@
 """The messages of simulated TCP, and their descriptions in a diagram."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 if TYPE_CHECKING:

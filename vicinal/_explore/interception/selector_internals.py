@@ -3,8 +3,6 @@
 ``make test-pythons`` and ``make test-windows`` test them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import selectors

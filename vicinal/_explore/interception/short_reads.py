@@ -1,7 +1,5 @@
 """The fault ``short_reads``: a read of TCP returns only some of the bytes that have arrived."""
 
-from __future__ import annotations
-
 import math
 from random import Random
 from typing import TYPE_CHECKING

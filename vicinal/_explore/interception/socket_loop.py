@@ -1,7 +1,5 @@
 """A virtual loop that runs asyncio's own transports and servers on simulated sockets."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import socket

@@ -1,7 +1,5 @@
 """The simulated sockets and ports of one incarnation."""
 
-from __future__ import annotations
-
 import errno
 import functools
 import itertools

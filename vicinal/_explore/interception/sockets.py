@@ -3,8 +3,6 @@
 It waits only in a thread of ``run_program``.
 """
 
-from __future__ import annotations
-
 import errno
 import functools
 import os

@@ -3,8 +3,6 @@
 A stand-in answers for the agent that is running in this thread. Everywhere else it calls the real function.
 """
 
-from __future__ import annotations
-
 import _socket
 import contextlib
 import functools

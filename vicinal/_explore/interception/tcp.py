@@ -6,8 +6,6 @@ Without a link in both directions, connecting gives EHOSTUNREACH. Bytes still fl
 direction is cut.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

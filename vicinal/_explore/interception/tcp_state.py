@@ -1,7 +1,5 @@
 """The state of one end of a TCP connection. It has no clock, and does no I/O."""
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING, assert_never
 

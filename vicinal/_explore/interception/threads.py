@@ -4,8 +4,6 @@ An audited run refuses them. Other runs allow them, because a search may pass al
 thread once in a process, or only at a restart. Such a thread is kept from real sockets.
 """
 
-from __future__ import annotations
-
 import _socket
 import inspect
 import sys

@@ -3,8 +3,6 @@
 OpenSSL has its own random numbers. With them, signatures and session tickets vary by a few bytes.
 """
 
-from __future__ import annotations
-
 import re
 
 _HEADER = re.compile(rb"[\x14-\x17]\x03[\x01-\x03](..)", re.DOTALL)  # type, version, length: RFC 8446, 5.1

@@ -4,8 +4,6 @@
 has ``sock=`` or was addressed by one, and otherwise ids.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import errno

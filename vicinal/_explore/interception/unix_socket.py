@@ -1,7 +1,5 @@
 """The Unix sockets of ``run_program``, on a machine where no other process runs."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """The rules of the simulated broker: sessions, routing, retained messages and wills. It does no I/O."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import re

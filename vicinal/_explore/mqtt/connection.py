@@ -1,7 +1,5 @@
 """One client's connection to the simulated broker, and the packets that the broker writes to it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 from vicinal._explore.mqtt.wire import (

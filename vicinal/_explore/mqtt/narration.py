@@ -1,7 +1,5 @@
 """Name the packets of an MQTT connection for diagrams. Nothing here affects a run or its digest."""
 
-from __future__ import annotations
-
 import enum
 from typing import NamedTuple
 

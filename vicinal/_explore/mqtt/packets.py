@@ -1,7 +1,5 @@
 """Parse and validate the packets that an MQTT client sends."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from vicinal._explore.mqtt.topic_filters import is_shared, require_filter, require_topic

@@ -1,7 +1,5 @@
 """What the simulated broker knows of each client id, and the form in which that survives a crash."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,7 +1,5 @@
 """MQTT's topic filters: which are valid, and which topics they match."""
 
-from __future__ import annotations
-
 from vicinal._explore.mqtt.wire import Malformed
 
 _SHARED = "$share/"

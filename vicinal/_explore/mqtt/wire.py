@@ -1,7 +1,5 @@
 """The fields of which MQTT's packets consist, as the OASIS standards 3.1.1 and 5.0 define them."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Collection, Iterable
 from typing import NamedTuple

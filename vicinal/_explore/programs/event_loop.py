@@ -1,7 +1,5 @@
 """The event loops of a program. Each runs in one of its threads, so a coroutine may block as in a process."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

@@ -1,7 +1,5 @@
 """``fcntl.flock`` in a program. The system's locks would outlast its start, and block the other agents."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """What a simulation sets up while it runs programs, so that none hangs in silence."""
 
-from __future__ import annotations
-
 import _thread
 import contextlib
 import signal

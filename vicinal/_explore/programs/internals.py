@@ -1,7 +1,5 @@
 """The private names of CPython on which ``run_program`` relies. ``make test-pythons`` tests them."""
 
-from __future__ import annotations
-
 import _thread
 import _threading_local
 import asyncio

@@ -1,7 +1,5 @@
 """Find the installed libraries that still hold objects of a start that has ended, as a scheduler does."""
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import gc

@@ -1,7 +1,5 @@
 """What a program would have to itself in a process, such as its modules, streams and log handlers."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """One start of a program: its threads, and how it ends."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -3,8 +3,6 @@
 Outside a program's threads, each replacement behaves as the real function does.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import atexit

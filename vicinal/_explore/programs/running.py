@@ -1,7 +1,5 @@
 """``run_program``, which starts a program in an agent and restarts it."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,7 +1,5 @@
 """The signals that a program sends to itself, usually so that its supervisor starts it again."""
 
-from __future__ import annotations
-
 import functools
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The standard streams of a program, which pass its output on but let it change nothing of the test's."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Self
 

@@ -5,8 +5,6 @@ at a crash and reached by a signal. Only a lock, a sleep and a socket suspend it
 all other waits on its locks.
 """
 
-from __future__ import annotations
-
 import _thread
 import itertools
 import math

@@ -1,7 +1,5 @@
 """The point of a run at which a failure arose, and the events that belong to the operations of its report."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Draw the events of a run as a Mermaid sequence diagram."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The events of a diagram, and their texts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

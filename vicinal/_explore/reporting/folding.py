@@ -1,7 +1,5 @@
 """Fit many events into few rows: fold those that repeat, choose among the others, and note the gaps."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection

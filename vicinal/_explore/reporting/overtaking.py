@@ -1,7 +1,5 @@
 """Find the messages that arrive out of order. That is done only for a diagram, and so costs a run nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

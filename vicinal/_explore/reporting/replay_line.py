@@ -4,8 +4,6 @@ A function's own name is not enough: a partial, a closure or a wrapper often sha
 So each name is checked against the variables of the user's calling functions and their modules.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import inspect

@@ -1,7 +1,5 @@
 """The history of a simulation: a running hash of all events, and a bounded number of the events."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 from collections import deque

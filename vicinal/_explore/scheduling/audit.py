@@ -1,7 +1,5 @@
 """Find the calls that make an agent depend on more than its seed, without patching any module."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import inspect

@@ -4,8 +4,6 @@ It also serves to aim stalls, to name the arguments of a replay line, and to tel
 an agent's own calls from those of ``logging`` and the like.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable, Collection, Iterator

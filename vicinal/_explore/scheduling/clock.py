@@ -1,7 +1,5 @@
 """The virtual clock and event queue that all agents of a simulation share."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import math

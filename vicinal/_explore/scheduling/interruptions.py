@@ -4,8 +4,6 @@ A handler raises inside whatever code is running. There it would count as a fail
 unnoticed in a background task, or be caught.
 """
 
-from __future__ import annotations
-
 import contextlib
 import signal
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Which thread of ``run_program`` is running. The rest of the simulation imports nothing else of it."""
 
-from __future__ import annotations
-
 import threading
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Name the callback with which an agent keeps time from passing."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 

@@ -1,7 +1,5 @@
 """Interrupt an agent that computes without ever suspending, for example in a loop that lacks an ``await``."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Rewrite what rates and holds did in one run as one event per message, which shrinking can delete."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from dataclasses import dataclass, field

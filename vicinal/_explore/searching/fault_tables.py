@@ -5,8 +5,6 @@ were chosen by trial on ``benchmarks/planted_bugs.py``. None is critical, but a 
 the order of the draws, changes what every seed finds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING

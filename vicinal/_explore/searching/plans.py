@@ -10,8 +10,6 @@ Unless a comment gives another reason, the numbers were chosen by trial on ``ben
 None is critical, but a change to any of them, or to the order of the draws, changes what every seed finds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Validate the arguments of ``explore`` that apply to each of its seeds, and fill in their defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

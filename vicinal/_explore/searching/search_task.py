@@ -1,7 +1,5 @@
 """The arguments of ``explore`` on their way to workers, which must search the script's actual values."""
 
-from __future__ import annotations
-
 import functools
 import io
 import pickle

@@ -1,7 +1,5 @@
 """Search several seeds of ``explore``, one after another or in worker processes."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

@@ -5,8 +5,6 @@ trace events instead of seconds, and the numbers below cannot change. They are p
 gives a reason. Only a search with ``seconds``, whose result depends on the machine anyway, may stop earlier.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import random

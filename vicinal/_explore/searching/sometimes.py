@@ -1,7 +1,5 @@
 """Watch a run for the situations that a search must reach, such as a change of leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ The audit refuses such clocks, but sees only the first run and one that fails. C
 fault escapes it. A spot check refuses nothing, since a right program may add jitter to its retries.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io

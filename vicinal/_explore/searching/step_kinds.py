@@ -4,8 +4,6 @@ A step's *kind* consists of the kinds of message that it received and sent, and 
 ``store`` that it changed. A message's kind is what remains of it without numbers, ids and nested data.
 """
 
-from __future__ import annotations
-
 import enum
 import re
 from collections.abc import Collection, Hashable, Mapping

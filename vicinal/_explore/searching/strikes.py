@@ -5,8 +5,6 @@ That needs two precautions. No event may reach back before a step or message tha
 by a rounding error. And an event precedes everything else at its instant, as those of a table do.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections import Counter

@@ -4,8 +4,6 @@ A *tactic* joins the plan of one run. It draws its settings when it is created, 
 The numbers are plain choices, checked on ``benchmarks/etcd_bugs.py``; none is critical.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """What ``Simulation.hold`` returns."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:

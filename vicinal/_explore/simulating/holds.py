@@ -1,7 +1,5 @@
 """Keep chosen messages on their link until they are released, whatever happens to the agents meanwhile."""
 
-from __future__ import annotations
-
 import bisect
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field

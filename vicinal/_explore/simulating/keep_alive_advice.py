@@ -1,7 +1,5 @@
 """Advice for a run that ends before its MQTT clients can have noticed a dead connection."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

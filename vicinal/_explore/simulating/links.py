@@ -1,7 +1,5 @@
 """Decide when each message of a simulation arrives, if at all."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """What a simulation keeps of an agent across its crashes."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Keep apart what each run of a search logs, so that pytest can show only the run that is reported."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """The lines of a simulated run's trace: those of its agents, and what only the simulator knows."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Iterable, Mapping

@@ -7,8 +7,6 @@ After a stall, the unfinished work runs, then the input, then the timers. An age
 its stall never does that work, although it has saved the writes of its earlier turns.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection, Hashable

@@ -1,7 +1,5 @@
 """Say where to find what a user has sought under a name that a result lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from difflib import get_close_matches
 

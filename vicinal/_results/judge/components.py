@@ -5,8 +5,6 @@ neighbours that it considers present. A run is settled when neighbours agree on 
 the epoch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar

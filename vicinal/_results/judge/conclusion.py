@@ -3,8 +3,6 @@
 A notice that is given here reaches ``run``, sweeps, ``compare`` and the page alike.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path

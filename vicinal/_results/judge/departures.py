@@ -1,7 +1,5 @@
 """The agents of a finished run that no longer count, because they have left or died without a result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Log that a run has failed, where its numbers go out without a verdict."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._base.notice import Notice, name_of

@@ -5,8 +5,6 @@ does not repeat them, and they are read when somebody asks. A run without a dire
 them in its result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find NaN or infinity, which JSON cannot store, in the result of a user's mechanism."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 

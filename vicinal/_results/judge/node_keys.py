@@ -1,7 +1,5 @@
 """Show a result by the nodes of the user's graph. It is stored and judged by id."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Mapping
 from functools import cached_property
 from typing import Any

@@ -4,8 +4,6 @@
 ``build_outcome_table`` needs only that data and the result's numbers, so it runs no code of the mechanism.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The runner knows the whole scenario, so it can predict the parameters that the a
 early a run that they would refuse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 

@@ -2,8 +2,6 @@
 results. ``run_loading`` reads it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 

@@ -4,8 +4,6 @@ A judge tests properties, such as efficiency, that a wrong tax or price may leav
 the one with which ``vicinal check`` begins, made by the run itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

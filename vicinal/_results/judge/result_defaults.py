@@ -1,7 +1,5 @@
 """Fill in the optional fields of agents' results, and check that no field of the outcome is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 ``help(result)`` and the site's reference both come from here.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """What the agents of a user's function have returned, as its result holds it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Read a finished run from its directory. Refuse files that are incomplete or belong to another run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The statistics that every run has, regardless of its mechanism."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields

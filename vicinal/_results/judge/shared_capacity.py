@@ -4,8 +4,6 @@ together allocate more of a resource than its capacity.
 A mechanism's own judge sees one component at a time, so it cannot detect this.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -5,8 +5,6 @@ the lockstep run. Runs under faults must equal that run bit for bit, so the chec
 gets the verdict of ``vicinal run`` instead, in ``_studies.simulate.scenario_verdict``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Split a recorded run by connected component, and merge the results of the components' checks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

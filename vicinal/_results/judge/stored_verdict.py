@@ -4,8 +4,6 @@ Today's checks still describe an opened result, but they do not decide it. One t
 passed is a *new finding*, and is only shown. ``_check.earlier_versions`` has the rule of ``vicinal check``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Add to a result the bytes and the seconds that its run needed to reach the tolerance."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

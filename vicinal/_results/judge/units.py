@@ -1,7 +1,5 @@
 """The units that a scenario declares, and the columns and quantities to which each applies."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The agents and the central optimum use the same slopes, so their agreement cannot show a wrong one.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Any

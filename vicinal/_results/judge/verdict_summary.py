@@ -3,8 +3,6 @@
 ``Result.passed`` only says that nothing failed. The wording also says whether anything was checked.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

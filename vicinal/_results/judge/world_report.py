@@ -1,7 +1,5 @@
 """Take the world out of a run's final reports, so that everything after them sees only agents."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

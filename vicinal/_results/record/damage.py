@@ -1,7 +1,5 @@
 """Notice that a run's large files are missing, damaged or another run's, by what its other files say."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._results.record.measurements.costs import COSTS_FILE, has_costs

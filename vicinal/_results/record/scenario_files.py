@@ -1,7 +1,5 @@
 """Write a scenario and its metadata to a new run directory, before the agents start."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Panels for labelled groups of runs, such as the seeds of several algorithms."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import replace

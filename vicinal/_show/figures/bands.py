@@ -1,7 +1,5 @@
 """Draw groups of runs, each as the median or mean of its curves inside a band that covers all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Shared plotting helpers: palette, line styles, figure files and labels at the ends of curves."""
 
-from __future__ import annotations
-
 import colorsys
 import contextlib
 import importlib

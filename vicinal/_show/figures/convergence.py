@@ -1,7 +1,5 @@
 """Convergence plots: the error of a run along the horizontal axis, or against the messages received."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A few of matplotlib's methods would undo a part of the figure, so each is wrappe
 figure and its panels thus keep their exact types, and can be pickled.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Compute the error per round and the observed convergence rate from a run's recorded measurements."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

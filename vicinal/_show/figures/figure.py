@@ -1,7 +1,5 @@
 """Assembly of figures from vertically stacked panels, for one run or several."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ matplotlib takes each character of a plain text from the first font that has it.
 as the headline or a number on a logarithmic axis, gets only the first font of the list.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

@@ -1,7 +1,5 @@
 """Drawing of the communication graph, with nodes coloured by each agent's final value."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

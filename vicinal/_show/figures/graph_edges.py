@@ -1,7 +1,5 @@
 """Drawing of the edges of a communication graph, so that neither a node nor a name hides one."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping
 from dataclasses import dataclass

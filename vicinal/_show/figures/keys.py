@@ -1,7 +1,5 @@
 """The legends of a figure: the names of its lines, and each panel's key to its rules, spans and marks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

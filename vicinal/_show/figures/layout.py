@@ -5,8 +5,6 @@ off the figure. So each text is first wrapped to the room that it will have, and
 height. The sizes are estimates, because a trial layout would take a third of the time of drawing.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Line plots of a quantity against rounds: one line per agent, quantile bands, or one line per run."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

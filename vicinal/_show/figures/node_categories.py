@@ -1,7 +1,5 @@
 """Give the nodes of a graph one colour for each value, if the values are texts or labels and no amounts."""
 
-from __future__ import annotations
-
 import colorsys
 import math
 from collections import Counter

@@ -1,7 +1,5 @@
 """The entries of the final ``node.state`` of async agents that the nodes of a graph can show."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

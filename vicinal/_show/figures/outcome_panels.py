@@ -2,8 +2,6 @@
 as grids.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial

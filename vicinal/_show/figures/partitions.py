@@ -1,7 +1,5 @@
 """Shade the spans of a figure's horizontal axis during which the network was partitioned."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Draw charts of a run's outcome per time period, for mechanisms that provide them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Ticks for one range of a horizontal axis. Import this module only to draw, because it needs matplotlib."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Load a run's result, recorded measurements and scenario for plotting."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cached_property

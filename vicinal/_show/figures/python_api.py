@@ -1,7 +1,5 @@
 """The Python plotting API, ``vicinal.plot``."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

@@ -1,7 +1,5 @@
 """The horizontal axis that a figure's curves share: rounds, ticks or seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Bars that compare runs by the rounds that they needed to reach the tolerance."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Time series extracted from a run's recorded measurements, with one plotted line per agent or link."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ A long run is opened as a sample of its rounds. That is enough to choose the pan
 has beats that the cycle lacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Measure texts without rendering them, and break them into lines of a given width."""
 
-from __future__ import annotations
-
 import importlib
 import re
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """A logarithmic axis that has a place for 0. Import this module only to draw, because it needs matplotlib."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Any
 

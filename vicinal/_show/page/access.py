@@ -4,8 +4,6 @@ Only loopback names are accepted in the ``Host`` header, which stops other websi
 through DNS rebinding. The token stops the machine's other users. Cross-origin access is not allowed.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from typing import TYPE_CHECKING

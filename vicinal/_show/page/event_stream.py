@@ -1,7 +1,5 @@
 """Server-sent events that keep browsers up to date during a live run."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

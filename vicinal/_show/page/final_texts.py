@@ -1,7 +1,5 @@
 """The final values that the page's curves cannot hold, so that its tables need not show earlier ones."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING

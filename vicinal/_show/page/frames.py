@@ -6,8 +6,6 @@ agent's last measurement in its rounds. For errors and residuals it holds the ma
 For other series it also holds their range, because a sample of a cycle has beats that the cycle lacks.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The list view of a folder of runs. Individual runs are opened on demand."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import TYPE_CHECKING, Any

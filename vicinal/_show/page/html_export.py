@@ -1,7 +1,5 @@
 """Export of a run's page as a self-contained HTML file that needs no server or network."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

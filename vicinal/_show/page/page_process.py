@@ -6,8 +6,6 @@ input, because all users can read arguments. When that input closes or has a fur
 fetch the end of the run and exits, so it cannot stay behind.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import importlib.util

@@ -1,7 +1,5 @@
 """Text for a run's web page: whether it passed, a summary of its outcome, and the labels of its curves."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, replace

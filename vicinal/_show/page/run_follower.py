@@ -5,8 +5,6 @@ second old. Both feed the same frames, which ignore duplicate rows. When the run
 read again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """The static data of a run, read from its directory: agents, graph and private inputs."""
 
-from __future__ import annotations
-
 import json
 import platform
 from collections.abc import Mapping

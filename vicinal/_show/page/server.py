@@ -1,7 +1,5 @@
 """A read-only HTTP server that shows runs and ledgers to browsers on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

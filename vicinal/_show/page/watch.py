@@ -1,7 +1,5 @@
 """The page's view of a trace, and of the graph's weights and places."""
 
-from __future__ import annotations
-
 import itertools
 import operator
 import re

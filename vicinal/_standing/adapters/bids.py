@@ -1,7 +1,5 @@
 """Run a mechanism's ordinary protocol as one decision of a standing network."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import json

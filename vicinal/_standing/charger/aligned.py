@@ -5,8 +5,6 @@ interval after its time. Many chargers date it from the end instead. The interva
 themselves, because not every charger reports the setting.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 

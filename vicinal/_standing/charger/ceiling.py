@@ -1,7 +1,5 @@
 """The highest current that an obedient charger may have offered at each time, by the agent's clock."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -9,8 +9,6 @@ that is sooner), provided that the last price was 0.
 If the network has a ``price_cap``, ``min_power`` is raised to 6 A on the charger's phases.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Mapping

@@ -11,8 +11,6 @@ The result is kept in ``charger.json`` in the state folder. The test is repeated
 ``--phases`` or ``--volts`` change, or if the network's turns need more periods.
 """
 
-from __future__ import annotations
-
 import math
 
 from vicinal._standing.charger.profiles import BACKDATE_SECONDS, MIN_AMPERES, Periods, limits_between

@@ -1,7 +1,5 @@
 """The central system's side of one OCPP 1.6J connection: answer the charger's requests and send our own."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import deque

@@ -1,7 +1,5 @@
 """Keep one charger within a member's schedule over OCPP 1.6J, and report what its meter counts."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """What a charger's meter has shown between two readings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 # The coarsest resolution of a register in kWh.

@@ -1,7 +1,5 @@
 """Pass what a charger's meter has shown on to the member's ledger and to its plan."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING

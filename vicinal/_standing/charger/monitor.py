@@ -10,8 +10,6 @@ After an excess, the agent sets 0 A and acknowledges nothing. If the excess outl
 readings, it stops the transaction. After a pause, it repeats the commissioning test.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import re

@@ -1,7 +1,5 @@
 """Convert a schedule of power limits to an OCPP charging profile."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Parse a charger's meter values. Real chargers violate the schema, so this reader does not rely on it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

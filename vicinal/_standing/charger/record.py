@@ -1,7 +1,5 @@
 """The file in the state folder that records what the agent knows about its charger."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal
 
 from pydantic import BaseModel, ConfigDict, Field

@@ -1,7 +1,5 @@
 """Follow a charger's energy register, and pass each step to the checks of the limits and of the meter."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -10,8 +10,6 @@ outage. A slow register that counts whole kWh looks like a prompt one, so its ca
 an excess.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal._standing.charger.meter_steps import COARSEST_KWH, REFRESH_SECONDS, SLOW_REFRESH_SECONDS

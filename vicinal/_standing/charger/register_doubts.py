@@ -5,8 +5,6 @@ doubted after three minutes with the status ``Charging`` and a limit of at least
 that status at 0 W for a full car looks the same.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

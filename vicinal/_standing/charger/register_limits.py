@@ -8,8 +8,6 @@ and of the 10 % by which it may exceed them. At 11 kW, this is 0.02 kWh a minute
 whole limit. So 10 s at 3.5 kW too much after a power cut can go unnoticed.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

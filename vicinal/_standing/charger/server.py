@@ -1,7 +1,5 @@
 """The WebSocket server to which a charger connects."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hmac

@@ -6,8 +6,6 @@ rejects amperes. It triggers boot and status messages that do not come, asks for
 there is no power, and ignores a status that a newer one has overtaken.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Validate the owner's settings for the link to a charger."""
 
-from __future__ import annotations
-
 import logging
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decide which profile a charger must hold, and check with its meter that it obeys. This does no I/O."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

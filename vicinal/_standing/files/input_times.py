@@ -1,7 +1,5 @@
 """Determine the time of each row in a table of members' inputs, and read the options that control this."""
 
-from __future__ import annotations
-
 import bisect
 import itertools
 import math

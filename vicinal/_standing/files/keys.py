@@ -1,7 +1,5 @@
 """Read the ``[keys]`` table of a network file, and check what masked sums need of such a file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@ The file is a scenario without private inputs, plus the tables ``decisions``, ``
 ``keys``. See docs/operation/standing-mechanisms.md.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Its value is ``<series>-<checksum>``. The checksum covers the fallback shares an
 by hand voids the statement. See ``member/share_history.py`` for its use.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read the ``turns`` table of a network file, and suggest one for shares that are too small for a charger."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections import defaultdict

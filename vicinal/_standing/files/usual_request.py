@@ -1,7 +1,5 @@
 """The key ``on_plug_in`` of a vehicle's input: what its owner asks for whenever the car is plugged in."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import datetime, time, timedelta, tzinfo

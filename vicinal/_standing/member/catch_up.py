@@ -1,7 +1,5 @@
 """Ask the neighbours for the outcome of a vote if this member took part in it but never learnt the result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 and it creates a new protocol driver for each.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable

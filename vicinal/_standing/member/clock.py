@@ -1,7 +1,5 @@
 """Track which decision is due according to the wall clock, and detect jumps of that clock."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The configuration that all members of a standing (long-running) network share."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import math

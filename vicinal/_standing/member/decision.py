@@ -1,7 +1,5 @@
 """One member's record of one decision."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Literal

@@ -8,8 +8,6 @@ aggregation of the private ones.
 The protocol has no side effects. It leaves its results in attributes, on which the member acts.
 """
 
-from __future__ import annotations
-
 import enum
 import json
 from collections import deque

@@ -1,7 +1,5 @@
 """The driver for one decision, which can pause the protocol before the vote."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

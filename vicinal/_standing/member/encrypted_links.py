@@ -15,8 +15,6 @@ repeat after a restored backup, whereas a billion random nonces on one link coll
 apart; network files refuse equivalent keys instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

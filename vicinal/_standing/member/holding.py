@@ -1,7 +1,5 @@
 """What a member may use without a decision: a fixed amount, either always or only during its turns."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 

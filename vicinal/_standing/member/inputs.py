@@ -2,8 +2,6 @@
 expiry time.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import reprlib

@@ -1,7 +1,5 @@
 """The SQLite file in which a member keeps its decisions and the state that must survive a restart."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -2,8 +2,6 @@
 usage limits that its device follows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Sum the members' private terms of a decision with masks, in a network with ``privacy.sums = "masked"``."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from itertools import islice
 from typing import TYPE_CHECKING

@@ -12,8 +12,6 @@ supplies everything that depends on the mechanism. One decision uses it as follo
 Vectors have one entry for each pooled resource. They are empty if the network has no fallback shares.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field

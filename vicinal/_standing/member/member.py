@@ -1,7 +1,5 @@
 """One member of a standing network, without sockets, threads or an event loop."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections import deque

@@ -2,8 +2,6 @@
 The order of these steps guarantees that the members' total use never exceeds the capacity.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Aggregate the members' terms without masks. Sums are exact, so they do not depend on the tree."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Iterable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Identify a set of members by one number, the roster, which the roll call can compute as a sum."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import itertools

@@ -1,7 +1,5 @@
 """Schedules of usage limits, which a member retransmits to its device until the device acknowledges them."""
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

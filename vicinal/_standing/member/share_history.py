@@ -35,8 +35,6 @@ changed table, a member keeps only what both tables allow, and its claim counts 
 files agree.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """The part of a member's state that survives a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any

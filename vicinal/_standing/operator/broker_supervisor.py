@@ -1,7 +1,5 @@
 """``vicinal network broker``: keep a network's broker running, and reload it when its folder changes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """``vicinal network init``: create the operator's folder for a network file."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from dataclasses import replace

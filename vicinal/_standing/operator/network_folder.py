@@ -7,8 +7,6 @@ broker/state.json           all passwords, and the history of the fallback share
 broker/                     also the certificate, its key, and a configuration for Mosquitto
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """``vicinal network renew-password`` and ``renew-certificate``: replace a running broker's secrets."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import ssl

@@ -1,7 +1,5 @@
 """Find the addresses of a standing network's broker and of an owner's home broker."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

@@ -2,8 +2,6 @@
 member to its brokers, its files and its owner.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """``vicinal.join``: run one member of a standing network inside an asyncio program."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Back up a member's ledger, and restore it so that the agent knows that it may be out of date."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

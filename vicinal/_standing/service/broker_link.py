@@ -1,7 +1,5 @@
 """A broker connection for an agent that must outlast broker restarts and changes of permissions."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import secrets

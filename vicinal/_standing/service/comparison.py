@@ -4,8 +4,6 @@ One confirmation makes a decision due for all its participants. Their payments h
 one of them lacks can be rebuilt from the others' rows, and the decision's roster shows whose it is.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Describe the bills of a ``LedgerComparison`` in words, for the terminal and the web page."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Read and format login files, which hold the name and password of one broker user."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

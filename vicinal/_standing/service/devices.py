@@ -1,7 +1,5 @@
 """Pass schedules of usage limits to an owner's devices, and collect the devices' acknowledgements."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The file in an agent's state folder that holds the member's secret key."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

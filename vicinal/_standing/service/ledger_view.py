@@ -2,8 +2,6 @@
 decisions. This module only reads files, so it cannot disturb a running agent.
 """
 
-from __future__ import annotations
-
 import copy
 import threading
 import time

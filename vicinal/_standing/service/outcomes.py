@@ -1,7 +1,5 @@
 """Select the values from a decision to show in figures, web pages and summaries."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

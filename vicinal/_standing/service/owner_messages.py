@@ -1,7 +1,5 @@
 """Encode and decode the JSON messages between an agent and its owner."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

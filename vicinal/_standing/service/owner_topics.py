@@ -1,7 +1,5 @@
 """Serve an owner's MQTT topics: receive inputs and acknowledgements, and publish the agent's state."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """An agent's state folder: its lock, the location of the ledger, and the thread that writes the ledger."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Read the ledgers of one or more members in a single pass, add up their payments and compare them."""
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """Write and read statements: JSON files with one member's payments in a period, without private inputs."""
 
-from __future__ import annotations
-
 import bisect
 import json
 import operator

@@ -4,8 +4,6 @@ The simulation follows the limits that were in force at the devices. It does not
 it shows whether the energy that they counted could be drawn.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from bisect import bisect_right

@@ -2,8 +2,6 @@
 members' ledgers.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

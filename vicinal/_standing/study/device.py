@@ -1,7 +1,5 @@
 """A simulated device, such as a charger, that follows the schedules of usage limits sent by its agent."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from functools import partial

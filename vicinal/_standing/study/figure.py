@@ -2,8 +2,6 @@
 members share resources, and the mechanism's outcomes otherwise.
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

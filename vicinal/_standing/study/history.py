@@ -1,7 +1,5 @@
 """Read a study's ledgers into arrays over time."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections import Counter, defaultdict

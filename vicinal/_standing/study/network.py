@@ -3,8 +3,6 @@ interval. The members and their logs of decisions (ledgers) use the real code. T
 the devices that the members control are simulated.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Mapping, Sequence

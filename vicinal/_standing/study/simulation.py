@@ -1,7 +1,5 @@
 """Simulate a standing network in virtual time, with the members' inputs taken from a table."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

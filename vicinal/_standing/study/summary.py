@@ -2,8 +2,6 @@
 the same data.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any, NotRequired, TypedDict

@@ -1,7 +1,5 @@
 """Run several mechanisms on one problem and tabulate their outcomes."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import logging

@@ -1,13 +1,11 @@
 """Pose the problem of a comparison to a one-class mechanism, which has an environment of its own."""
 
-from __future__ import annotations
-
-import inspect
 import logging
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from vicinal._base.annotations import read_hints
 from vicinal.interface import plugins
 from vicinal.interface.direct import DirectMechanism
 from vicinal.interface.errors import Invalid
@@ -74,7 +72,7 @@ def pose_to_direct_class(
         listed = list(amounts.values()) if isinstance(amounts, dict) else amounts
         listed = listed if isinstance(listed, list) else [listed]
         offered = {"capacities": listed} | ({"capacity": listed[0]} if len(listed) == 1 else {})
-        declared = {key for owner in direct_class.__mro__ for key in inspect.get_annotations(owner)}
+        declared = {key for owner in direct_class.__mro__ for key in read_hints(owner)}
         taken = {key: value for key, value in offered.items() if key in declared}
         if not taken:
             notice = "%s has no annotated attribute %s, so it is not told the capacity"

@@ -8,8 +8,6 @@ The declared domain joins in only when play would otherwise end, and then stays.
 that it does not refute, and costs a smooth game few runs.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

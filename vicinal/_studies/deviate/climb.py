@@ -14,8 +14,6 @@ Only the halving, doubling and smaller steps apply to every bundled mechanism. A
 ``misreport`` gets its own lies in place of the last two groups.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -3,8 +3,6 @@
 A *gap* is a reason why a better report may exist, and is shown after "not checked". A *notice* only informs.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING

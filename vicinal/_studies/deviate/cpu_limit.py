@@ -1,7 +1,5 @@
 """Cut off a call that computes for too long, such as a user's loop that a false input has made endless."""
 
-from __future__ import annotations
-
 import ctypes
 import threading
 import time

@@ -4,8 +4,6 @@ The description comes from the type in ``DirectMechanism[T]``. Where that says n
 value's own type stands in: a number may be 0, and a truth value may be the other one.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Search the declared domain for one agent's best report, after the climb has scaled its numbers."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

@@ -1,7 +1,5 @@
 """Find the reports at which play settles when every agent may misreport, and the welfare there."""
 
-from __future__ import annotations
-
 import logging
 import math
 import numbers

@@ -2,8 +2,6 @@
 agents either keep their equilibrium messages or continue to learn in response.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

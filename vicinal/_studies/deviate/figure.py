@@ -1,7 +1,5 @@
 """Plot payoff gains against the size of the deviation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Read the arguments that ``search_false_inputs`` and ``find_equilibria`` share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Read from the JSON schema of a declared input type which values a place in an input may hold."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Search for the false input that gains an agent most, by running the whole mechanism for each candidate."""
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable, Iterator, Sequence

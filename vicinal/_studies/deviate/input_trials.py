@@ -1,7 +1,5 @@
 """Run copies of a scenario in which one agent enters a false input, and score them by the true inputs."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 import json

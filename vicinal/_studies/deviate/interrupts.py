@@ -1,7 +1,5 @@
 """Tell a request to end the program from an exception with which a user's mechanism refuses an input."""
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import signal

@@ -1,7 +1,5 @@
 """Plot the agents' reports, and the largest gain, over the iterations of best replies."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Find all pure equilibria of a small finite game, by running every profile of reports once."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable, Iterator

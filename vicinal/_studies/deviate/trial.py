@@ -2,8 +2,6 @@
 functions.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections import deque

@@ -2,8 +2,6 @@
 compared with the messages of a fault-free run.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 

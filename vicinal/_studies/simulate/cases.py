@@ -5,8 +5,6 @@ The cases have 3 to 100 agents, up to 30 % loss, events of every kind, faulty st
 hostile agents.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

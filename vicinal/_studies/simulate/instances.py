@@ -5,8 +5,6 @@ Mechanisms define how to sample workloads (``Mechanism.workloads``). The pools a
 can reuse each reference run.
 """
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections.abc import Callable, Iterable, Mapping

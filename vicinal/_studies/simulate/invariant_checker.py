@@ -4,8 +4,6 @@
 ``vicinal._studies.simulate.async_checker``.
 """
 
-from __future__ import annotations
-
 import abc
 import hashlib
 import struct

@@ -4,8 +4,6 @@ Each result must be correct for the agents that computed it. In the end, these m
 agents of a connected component.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Run simulation cases in virtual time and check safety and liveness."""
 
-from __future__ import annotations
-
 import gc
 import time
 import traceback

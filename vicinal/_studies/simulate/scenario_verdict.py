@@ -1,7 +1,5 @@
 """Judge the simulated runs of a scenario with the judge of ``vicinal run``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

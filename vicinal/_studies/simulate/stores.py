@@ -1,7 +1,5 @@
 """Reliable and deliberately faulty state stores for simulated agents."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """Translate the arguments of ``vicinal.sweep`` into scenarios, overrides and a grid, all as text."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

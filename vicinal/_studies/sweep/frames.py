@@ -1,7 +1,5 @@
 """Convert between a sweep's table, whose columns have one type each, and a user's data frame."""
 
-from __future__ import annotations
-
 import importlib
 from typing import TYPE_CHECKING, Any
 

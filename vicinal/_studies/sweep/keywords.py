@@ -1,7 +1,5 @@
 """The keywords that ``sweep`` passes on to its runs, for editors and type checkers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal._caller.request.keywords import SettingKeywords

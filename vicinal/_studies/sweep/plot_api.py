@@ -1,7 +1,5 @@
 """The Python interface for the figures of a sweep: ``vicinal.plot_sweep``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Validate a sweep and choose its directory, for the command line and for Python."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import secrets

@@ -1,7 +1,5 @@
 """Show a sweep's progress in a terminal once it has run for a while."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import threading

@@ -7,8 +7,6 @@ Components are disjoint, so their shares add up to at most the whole.
 Counting takes 2D + 2 rounds in each epoch, for the diameter D.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import replace

@@ -2,8 +2,6 @@
 changing a dict or an array would otherwise change what they received, unlike on a network.
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Mapping
 from copy import deepcopy

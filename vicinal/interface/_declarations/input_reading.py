@@ -1,7 +1,5 @@
 """Lines on how the inputs were read. An environment hands them over among its notices."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 # The subject of the line that says which inputs were averaged. The checks then hold only for the means.

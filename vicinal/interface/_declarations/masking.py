@@ -1,7 +1,5 @@
 """What a mechanism declares in order to support ``privacy.sums = "masked"``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Tell whether what a base class declares still describes a subclass."""
 
-from __future__ import annotations
-
 # A mechanism that overrides one of these may run another protocol than its base class.
 PROTOCOL_MEMBERS = ("protocols", "rules")
 

@@ -1,7 +1,5 @@
 """Carry settings that are annotated as tuples through TOML and JSON, which have only arrays."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import UnionType
 from typing import Annotated, Any, Union, get_args, get_origin

@@ -2,8 +2,6 @@
 quadratic utility, or ``w`` and ``s`` for a logarithmic one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from vicinal.node.utilities._valuations import VALUATION_FAMILIES

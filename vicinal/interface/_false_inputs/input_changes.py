@@ -1,7 +1,5 @@
 """Change the numbers in an agent's input one at a time, for the search for a profitable false input."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 

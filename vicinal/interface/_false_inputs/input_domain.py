@@ -3,8 +3,6 @@
 Inputs are JSON data. Only values under the same key are compared with each other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

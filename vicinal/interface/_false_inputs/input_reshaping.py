@@ -1,7 +1,5 @@
 """False inputs that no change of a single number reaches: other rankings, reduced demand, other choices."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Sequence
 from typing import Any

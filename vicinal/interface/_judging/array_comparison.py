@@ -1,7 +1,5 @@
 """Compare return values that refer to arrays, as those of a user's function do."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any

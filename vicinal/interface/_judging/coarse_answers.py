@@ -9,8 +9,6 @@ permits in a ``Tolerance``. Then ``compute_quiet_error`` decides whether the err
 ``advise_tolerance`` words the cure.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Relative errors for checking the results of all mechanisms, independent of units and defined at zero."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

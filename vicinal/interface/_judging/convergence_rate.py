@@ -1,7 +1,5 @@
 """Fit the factor by which an error changes per round."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

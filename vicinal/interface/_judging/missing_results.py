@@ -4,8 +4,6 @@ An agent is unheard if it died after its last message, but before it reported it
 computation, so the others' results belong to the game that includes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import wraps

@@ -1,7 +1,5 @@
 """Let ``vicinal check`` follow or skip a replay, which a mechanism may start among its own checks."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ A default may have limited the outcome, or the outcome may lie outside what the 
 environment describes such flaws, and the result keeps them among its numbers.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any

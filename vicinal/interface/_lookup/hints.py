@@ -1,7 +1,5 @@
 """Suggest which mechanism, algorithm or environment the user meant."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 from vicinal.interface import plugins

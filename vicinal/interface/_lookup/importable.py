@@ -1,7 +1,5 @@
 """Name a user's function or class so that the agents' processes can import it."""
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import re

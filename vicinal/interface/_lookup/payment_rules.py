@@ -1,7 +1,5 @@
 """The values of ``mechanism.payments``, and the choice of the plugin that implements one."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The data for a chart of a run's outcome per time period, drawn in figures and on the web page."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 

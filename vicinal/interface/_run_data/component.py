@@ -1,7 +1,5 @@
 """A connected group of agents at the end of a run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Names for the plain data that a mechanism exchanges with the runner."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

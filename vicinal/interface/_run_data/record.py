@@ -1,7 +1,5 @@
 """A run's measurements in memory: the class ``Record``, and functions that join, filter and sort records."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

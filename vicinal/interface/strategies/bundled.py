@@ -2,8 +2,6 @@
 honestly at one particular value of it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

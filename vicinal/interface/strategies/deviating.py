@@ -1,7 +1,5 @@
 """Select each agent's protocol in a run in which some agents deviate."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

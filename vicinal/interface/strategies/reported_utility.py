@@ -3,8 +3,6 @@
 For an allocation x and the true utility v, it is scale * v(x) + shift * sum(x).
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

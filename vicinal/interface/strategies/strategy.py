@@ -11,8 +11,6 @@ An agent is honest during set-up (discovery, agreement, spanning tree and table 
 curvature there, so the contract has the same parameters as in an honest run.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar

@@ -1,7 +1,5 @@
 """Validate the key ``mechanism.token_budgets``, and split it into a mean budget and each agent's share."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """Adapt the fair-sharing mechanisms to standing networks, which stay up and decide repeatedly."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

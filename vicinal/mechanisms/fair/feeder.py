@@ -7,8 +7,6 @@ agents, and loads that are adjacent along the lines become neighbours. A load's 
 quarter hour is taken as its demand at price 0. The two types are the means of the high and the low consumers.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

@@ -3,8 +3,6 @@
 A proved contraction bound gives a limit on the rounds. This module also detects stalls in asynchronous mode.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import replace

@@ -2,8 +2,6 @@
 agent's crash-recovery snapshots.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator
 from dataclasses import replace

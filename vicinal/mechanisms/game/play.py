@@ -2,8 +2,6 @@
 the agents agree to stop.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Generator
 from dataclasses import dataclass

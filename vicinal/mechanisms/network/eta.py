@@ -1,7 +1,5 @@
 """Find a tax weight eta with which the unicast mechanism provably has an equilibrium."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts

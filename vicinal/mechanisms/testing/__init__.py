@@ -9,8 +9,6 @@ Use it in a test like this:
 Every check is seeded and needs no network. docs/guides/adding-a-mechanism.md has a worked example.
 """
 
-from __future__ import annotations
-
 from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
 from vicinal.mechanisms.testing.claim_checks import check_claims
 from vicinal.mechanisms.testing.contract_checks import check_mechanism

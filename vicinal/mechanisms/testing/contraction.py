@@ -1,7 +1,5 @@
 """Describe a mechanism's claim that its best responses are a contraction mapping, and in which norm."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

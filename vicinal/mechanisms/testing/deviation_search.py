@@ -1,7 +1,5 @@
 """Search for a message that gives an agent a higher payoff than its current message."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

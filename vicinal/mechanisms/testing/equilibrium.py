@@ -1,7 +1,5 @@
 """Find a Nash equilibrium of a mechanism: one message per agent, each a best response to the others."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Conformance checks on incentives: concavity, best responses, equilibrium and contraction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

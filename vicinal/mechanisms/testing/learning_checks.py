@@ -4,8 +4,6 @@ They test the conditions of adaptive learning (thesis section 4.5): a belief lie
 received messages, and old messages are eventually forgotten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Conformance checks on how an agent's contract reads, produces and validates messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ use to detect convergence.
 A run stops when all residuals are small, so a message entry that no residual covers might never converge.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Search for a feasible allocation that is better for some agent and worse for none."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ No optimum is computed. Utilities are strongly concave, so the marginal values a
 distance from the optimum.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol

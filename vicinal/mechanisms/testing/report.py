@@ -1,7 +1,5 @@
 """The results of conformance checks: one finding per check, with its value, limit and reason."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Sample graphs, routes and utilities for conformance checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Rewrite a resolved scenario into variants whose outcomes a mechanism's claims relate to the original's."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Conformance checks for custom utility functions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Fuzz message validators with mutated messages from a real run. A validator must never raise."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

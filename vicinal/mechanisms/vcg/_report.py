@@ -1,7 +1,5 @@
 """The sentences and checks that describe a run's VCG payments."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -2,8 +2,6 @@
 in which a member's endowment is its fallback share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING

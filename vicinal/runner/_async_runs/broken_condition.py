@@ -1,7 +1,5 @@
 """The ``Failure`` that ``vicinal.run`` raises for a condition that it was given as an argument."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

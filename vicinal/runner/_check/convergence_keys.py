@@ -1,7 +1,5 @@
 """Choose the numbers on convergence in ``result.json`` that ``vicinal check`` can recompute."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -10,8 +10,6 @@
 - Stored code that no longer works is refused, and is no fault of the run.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

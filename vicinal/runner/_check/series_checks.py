@@ -1,7 +1,5 @@
 """Combine the checks of all seeds of a lab's series in one report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Broker permissions and credentials for the clients of a run."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

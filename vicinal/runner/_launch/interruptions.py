@@ -3,8 +3,6 @@
 The runner of local processes and the recorder of agents elsewhere use it for the same notices and errors.
 """
 
-from __future__ import annotations
-
 import math
 import secrets
 import time

@@ -1,7 +1,5 @@
 """Forward the acknowledgements of a run's recorder to the agent processes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ This module does no I/O. It takes topics and payloads and signals when the run h
 are counted by kind and dropped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """Supervise the embedded broker, and restart it if it dies or cannot write to its data directory."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ A thread would wait for the import, which waits for the run. A process would imp
 start a run of its own. But the module may have any kind of guard against that, so one process tries it first.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import os

@@ -1,7 +1,5 @@
 """A timer that detects when a run has made no progress for too long."""
 
-from __future__ import annotations
-
 import time
 
 # Seconds between checks for progress.

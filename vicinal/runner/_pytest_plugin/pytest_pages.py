@@ -1,7 +1,5 @@
 """``pytest --vicinal-pages DIR``, which saves the page of each ``Failure`` that fails a test."""
 
-from __future__ import annotations
-
 import functools
 import re
 import zlib

@@ -1,7 +1,5 @@
 """Simulate one agent's process on the virtual network, with its broker connection and its timers."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

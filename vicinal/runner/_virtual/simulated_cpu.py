@@ -1,7 +1,5 @@
 """A simulated CPU that the agents share with each other and with background load."""
 
-from __future__ import annotations
-
 import random
 
 # Probability that background load delays an agent's turn on the CPU.

@@ -4,8 +4,6 @@ Delays are whole ticks, sampled per message and link. Lost messages are not retr
 message never replaces a newer one.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Helpers that compare vicinal's allocation and tax rules with independent formulas on the same messages."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Game-theoretic helpers for the reference mechanisms: messages, payoffs, derivatives and distances."""
 
-from __future__ import annotations
-
 import math
 from typing import TypeVar
 

@@ -5,8 +5,6 @@ A message profile is a triple (y, n, q). y has shape (N, K). n[e] is n_i^j for t
 in the order of ``Tree.edges``. q[i] is q_{phi(i)}^i, the echo of i's demand that phi(i) sends.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -7,8 +7,6 @@ A message profile is a pair (Y, Q) of shapes (N, K) and (N, N, K). Y[i] is y_i, 
 i's proxy of y_r. Methods take a whole profile and return values for all agents.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 

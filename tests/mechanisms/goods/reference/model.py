@@ -4,8 +4,6 @@ Agents are 0..N-1. The edge i -> j means "i listens to j". Arrays over agents ha
 (goods or features). Nothing of the project is used.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from dataclasses import dataclass

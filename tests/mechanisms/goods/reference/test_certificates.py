@@ -2,8 +2,6 @@
 reference formulas and with actual best responses.
 """
 
-from __future__ import annotations
-
 import networkx as nx
 import pytest
 

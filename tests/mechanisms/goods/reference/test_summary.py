@@ -2,8 +2,6 @@
 docs/design/goods-theory.md.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 the parameters that the agents derive themselves.
 """
 
-from __future__ import annotations
-
 import networkx as nx
 import numpy as np
 import pytest

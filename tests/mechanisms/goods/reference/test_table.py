@@ -2,8 +2,6 @@
 equilibria and contraction bounds, and confirm the errata of the thesis.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from dataclasses import replace

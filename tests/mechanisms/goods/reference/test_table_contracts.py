@@ -1,7 +1,5 @@
 """Tests of vicinal's allocation and tax rules for private and public goods against independent formulas."""
 
-from __future__ import annotations
-
 import networkx as nx
 import numpy as np
 import pytest

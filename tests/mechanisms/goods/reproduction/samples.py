@@ -2,8 +2,6 @@
 them to check that a verdict changes.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Tests of ``vicinal reproduce``: output files, rejected options, and redrawing from saved curves."""
 
-from __future__ import annotations
-
 import json
 import sys
 

@@ -2,8 +2,6 @@
 "differs" when a number is changed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Fixtures for tests that inject faults into real processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.broker.conftest import Client

@@ -1,7 +1,5 @@
 """Tests of the fault proxy between real clients and a real broker."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

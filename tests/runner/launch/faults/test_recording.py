@@ -1,7 +1,5 @@
 """Tests of recording a run while agents, the broker and the recorder are killed."""
 
-from __future__ import annotations
-
 import os
 import signal
 from typing import TYPE_CHECKING, Any

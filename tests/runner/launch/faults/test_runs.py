@@ -1,7 +1,5 @@
 """Tests of runs over processes and a real broker, with faults injected by signals and a proxy."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import replace

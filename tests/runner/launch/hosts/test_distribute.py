@@ -1,7 +1,5 @@
 """Test how agents are divided among the host processes that run them."""
 
-from __future__ import annotations
-
 import random
 
 import networkx as nx

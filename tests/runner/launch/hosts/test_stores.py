@@ -2,8 +2,6 @@
 reported, and a run that can continue must give the same result.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

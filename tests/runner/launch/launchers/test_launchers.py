@@ -2,8 +2,6 @@
 travel to the fork server.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ Each process of agents sends a sign of life at a fixed interval, even if they ar
 recorder receives it, and only the event log depends on it, so silence never fails a run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence

@@ -10,8 +10,6 @@ links also has its ``links`` or ``groups``, as in the scenario. A silence is not
 so the lines are not sorted by time. A scenario's fault has the ``second`` of the run for which it was set.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -5,8 +5,6 @@ But a late message waits for a round of its own kind, and an agent that has retu
 agent also traces the kind of each of its rounds.
 """
 
-from __future__ import annotations
-
 import bisect
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Read the trace of a run, also while it grows, and merge it with the run's log of faults."""
 
-from __future__ import annotations
-
 import bisect
 import itertools
 import math

@@ -1,7 +1,5 @@
 """Write ``trace.jsonl``, and check its lines. The manual's reference describes the format."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Define the Parquet format of a run's measurements, and convert between ``Record`` and Arrow tables."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

@@ -1,7 +1,5 @@
 """Decode telemetry batches, and join them to a record. Each holds one agent's measurements of some rounds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any

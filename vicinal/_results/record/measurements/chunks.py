@@ -5,8 +5,6 @@ the rows of a range of chunks in their order. From the moment it appears, the fi
 count, so a kill during a join neither loses nor doubles a row.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -3,8 +3,6 @@
 The costs have a file of their own, so that they are neither among the recorded names nor in the exports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass

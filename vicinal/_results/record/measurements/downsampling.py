@@ -9,8 +9,6 @@ gives the same record, and thinning twice changes nothing.
 A world's single numbers are kept in every round, because a plant's cycles do not settle as an error does.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The expected answer as the recorder has it, to reduce each long estimate to its error."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Mapping

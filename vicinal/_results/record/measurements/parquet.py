@@ -6,8 +6,6 @@ is in long format, with one row per agent, round and measurement. Merged records
 are identical except for the columns ``run`` and ``time``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ group holds. The rounds are then divided into windows with about equally many ro
 from the row groups that overlap it.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Those rows arrive as round 0, like the rows of the second message, which replace
 merged. So they are saved beside the record, with its columns. Figures and the page show them as round -1.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ Agents number their rows (``vicinal.node._driver.telemetry``). A batch that foll
 agent retransmits all unacknowledged rows, so the batch is accepted once the gap is filled.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any

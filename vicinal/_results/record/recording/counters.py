@@ -1,7 +1,5 @@
 """Sum each agent's message counters across restarts of its process, since each restart resets them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Tell from a run's notices whether its recording broke down, so that any of its rounds may be missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from vicinal._base.notice import Notice, case_of

@@ -2,8 +2,6 @@
 the same as those that the telemetry of a networked run would produce.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from array import array

@@ -24,8 +24,6 @@ The recorder exits after every agent's final batch, on {"event": "stop"} or end 
 SIGTERM. It ignores Ctrl-C, because the runner stops it during shutdown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

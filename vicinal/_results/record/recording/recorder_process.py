@@ -1,7 +1,5 @@
 """The runner's handle on the recorder process. A recorder failure never stops the run."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Turn the agents' logs of what they sent into ``costs.parquet``, in whichever mode they ran."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any

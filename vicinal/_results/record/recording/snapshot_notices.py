@@ -1,7 +1,5 @@
 """Pass on what the agents of a user's protocol have found wrong with their snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from vicinal._base.notice import Notice

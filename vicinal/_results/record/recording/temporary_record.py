@@ -1,7 +1,5 @@
 """The record and the costs of a run without a directory, such as one of a sweep."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """List the Python files stored in a run directory, and ask the user before importing them."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

@@ -2,8 +2,6 @@
 the agents start, so that failed runs also leave a trace.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """File helpers: atomic writes, and JSON reading with clear error messages."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

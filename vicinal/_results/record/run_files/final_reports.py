@@ -5,8 +5,6 @@ The file has one JSON line per agent, sorted by id, with the raw output of
 record instead of trusting the stored verdict.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping, Sequence

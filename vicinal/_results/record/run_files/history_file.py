@@ -1,7 +1,5 @@
 """The file in which a run in processes keeps the operations of its async agents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING

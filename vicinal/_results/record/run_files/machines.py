@@ -3,8 +3,6 @@
 ``meta.json`` has the key ``machines`` only for such a run. Its other versions are then the recorder's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

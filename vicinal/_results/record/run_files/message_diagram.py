@@ -6,8 +6,6 @@ agent, the sender and a text. The kind of a message is ``delivered``, ``lost`` o
 the network. Format 3 adds the kinds ``failure``, and ``begins`` and ``ends`` for operations.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Folders of run directories: find the runs in one, or make one that is not kept."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """What has become of each seed of a lab's series."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The folder ``arrays`` of a run or a sweep of a user's function."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 

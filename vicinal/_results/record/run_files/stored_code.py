@@ -2,8 +2,6 @@
 they must be imported, tell the user first.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from typing import TYPE_CHECKING, Any

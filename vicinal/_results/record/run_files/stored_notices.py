@@ -3,8 +3,6 @@
 If a notice that is recognised here is reworded, add the new words and keep the old.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -2,8 +2,6 @@
 the web page can display the run without importing the user's code.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, field, fields

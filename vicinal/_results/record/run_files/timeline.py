@@ -1,7 +1,5 @@
 """Place the rounds of a record in time, on the clock that the run had."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal

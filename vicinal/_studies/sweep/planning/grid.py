@@ -1,7 +1,5 @@
 """Parse and validate a sweep's grid of scenario values and seeds."""
 
-from __future__ import annotations
-
 import ast
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Give the functions and classes in a sweep's grid the names under which they appear in its table."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re

@@ -1,7 +1,5 @@
 """Turn the texts that identify a grid's values back into values, and into the cells of a table."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,13 +1,12 @@
 """Read what a user's function names, which decides what a sweep gives it."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from functools import partial
 from inspect import Parameter
 from typing import Any
 
+from vicinal._base.annotations import read_signature
 from vicinal.node._user_code.source_files import is_user_file
 
 # An optional first parameter with such a name can only stand for the seed.
@@ -81,6 +80,6 @@ def _is_named_like_a_seed(name: str) -> bool:
 
 def _list_parameters(function: Callable[..., object]) -> list[Parameter]:
     try:
-        return list(inspect.signature(function).parameters.values())
+        return list(read_signature(function).parameters.values())
     except ValueError:  # some built-in functions have no signature
         return [Parameter("arguments", Parameter.VAR_POSITIONAL)]

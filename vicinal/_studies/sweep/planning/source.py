@@ -1,7 +1,5 @@
 """The scenario of a sweep: a file, a stored run, or a scenario that was built in Python."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 from collections.abc import Mapping, Sequence

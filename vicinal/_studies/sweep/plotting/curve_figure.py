@@ -1,7 +1,5 @@
 """Plot the curves of a sweep, as one median or mean with a band for each combination of parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Plot a sweep's metrics against its first parameter, with confidence intervals."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Choose the columns that tell a figure's points and lines apart, also in tables that a user has joined."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

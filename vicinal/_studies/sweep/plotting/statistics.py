@@ -1,7 +1,5 @@
 """Compute the means of a sweep's metrics over seeds, with 95 % confidence intervals."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import astuple, dataclass

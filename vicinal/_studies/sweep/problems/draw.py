@@ -1,7 +1,5 @@
 """One graph with its inputs, in a compact form that any process can load when its runs are due."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import pickle

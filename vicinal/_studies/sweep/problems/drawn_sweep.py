@@ -4,8 +4,6 @@ The user's functions are called in this process and in a fixed order, so they ma
 and no worker needs them.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Give the notices from loading a sweep's drawn graphs once for each kind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 

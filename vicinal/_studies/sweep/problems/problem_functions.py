@@ -1,7 +1,5 @@
 """Call the functions that draw a sweep's graphs and inputs. Each function gets what it names."""
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 It covers what ``sweep.json`` cannot: all that differs between the rows, or has no file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Run one cell of a sweep (one combination of parameter values and a seed), and return a row of metrics."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """Keep each run's curves in its row of a sweep, and read them back as lines against an axis."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Notice the seeds, and the values of a rule or of a function's key, that give the same runs."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Run one scenario and measure it. Sweeps and comparisons get each of their rows from here."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

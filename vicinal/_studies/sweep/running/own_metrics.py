@@ -1,7 +1,5 @@
 """The columns that the user's function ``metrics`` computes from the result of each run."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Container, Mapping
 from numbers import Real

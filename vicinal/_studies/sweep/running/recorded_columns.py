@@ -1,7 +1,5 @@
 """The columns in which a sweep keeps the numbers that a user's function records, such as a loss."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from vicinal._base.spelling import spell_option

@@ -1,7 +1,5 @@
 """Tell an edit of a sweep's modules and included files from the output of the user's code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING

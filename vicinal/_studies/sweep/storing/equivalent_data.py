@@ -1,7 +1,5 @@
 """Tell an edit of a data file from a new copy with the same content for vicinal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ result is awaited. An incomplete last line is discarded and its cell runs again.
 from these lines and written atomically.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

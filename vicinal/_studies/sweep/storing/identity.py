@@ -1,7 +1,5 @@
 """What identifies a sweep, as ``sweep.json`` holds it, and how a later call differs from it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tomllib

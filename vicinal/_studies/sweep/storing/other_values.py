@@ -4,8 +4,6 @@ Those processes import the user's modules again, and so lack what the script has
 rows lists such variables under ``DIFFERENCES_KEY``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING

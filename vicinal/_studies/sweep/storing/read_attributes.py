@@ -1,7 +1,5 @@
 """Track the attributes of a sweep's graph like a data file, but only for the runs whose agents read them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

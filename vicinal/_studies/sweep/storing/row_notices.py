@@ -1,7 +1,5 @@
 """Repeat the notices of a sweep's runs, and add those on stored rows that are reused or omitted."""
 
-from __future__ import annotations
-
 import logging
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Repeat one stored run, to find a change that no digest shows, such as that of an installed package."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Find the rules by which the digests of a stored sweep were computed, so that a later call repeats them."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Read the table of a stored sweep, also if the sweep was killed before it could write one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 

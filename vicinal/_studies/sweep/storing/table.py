@@ -1,7 +1,5 @@
 """Lay out the rows of a sweep as a table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

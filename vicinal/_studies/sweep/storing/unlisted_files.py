@@ -1,7 +1,5 @@
 """Detect edits to files that the user's code may read, although ``include`` does not list them."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

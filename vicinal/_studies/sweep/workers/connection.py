@@ -4,8 +4,6 @@ Dask's client runs in a thread of its own. The caller's thread is then free to l
 Ctrl-C, and may have an event loop already, as in a notebook.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import itertools

@@ -1,7 +1,5 @@
 """Keep every thread of the Dask workers busy with a run of the sweep, while workers come and go."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator

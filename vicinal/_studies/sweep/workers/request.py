@@ -4,8 +4,6 @@ The command loads each scenario itself, and sends what a run directory would sto
 the user's files. Graphs and tables are then part of the scenario, wherever their files lie.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

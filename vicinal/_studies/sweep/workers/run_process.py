@@ -6,8 +6,6 @@ build id and receives the sweep's ``WorkerCode``. It then answers each ``RunRequ
 reason why it cannot load that code.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

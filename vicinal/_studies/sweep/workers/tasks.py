@@ -4,8 +4,6 @@ The run takes place in a subprocess. The user's modules therefore stay out of th
 sweep; a crash does not end the worker; and a run can be stopped. Later tasks of the sweep reuse the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import multiprocessing

@@ -1,7 +1,5 @@
 """Replay an allocation or matching from all bids and preferences, to verify the agents' results."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -2,8 +2,6 @@
 and each charge is the others' loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

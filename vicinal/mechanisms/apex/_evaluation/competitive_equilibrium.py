@@ -4,8 +4,6 @@ In that equilibrium (Hylland and Zeckhauser), every agent spends its income, by 
 items at common prices.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Define the columns of the table that shows each agent's outcome of a vote, assignment or matching."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

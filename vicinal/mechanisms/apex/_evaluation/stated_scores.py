@@ -3,8 +3,6 @@
 A replay scales and arranges the scores as the agents do, so it would repeat their mistakes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

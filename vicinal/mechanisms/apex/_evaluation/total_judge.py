@@ -1,7 +1,5 @@
 """Evaluate a run of the rule ``total``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Replay a vote from all bids and utilities, to verify the agents' results."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

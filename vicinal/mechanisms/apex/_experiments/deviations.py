@@ -1,7 +1,5 @@
 """Define how an agent can deviate in APEX, and compute its payoff from doing so."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Random APEX instances for ``vicinal simulate``, and the checks on their results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING

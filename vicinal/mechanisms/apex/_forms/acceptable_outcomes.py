@@ -1,7 +1,5 @@
 """Find what ``vicinal decide`` must rule out: dominated alternatives, and needlessly unplaced agents."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import networkx as nx

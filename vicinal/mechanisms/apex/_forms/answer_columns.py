@@ -1,7 +1,5 @@
 """Separate a form's columns that name choices from those that describe the response or the respondent."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

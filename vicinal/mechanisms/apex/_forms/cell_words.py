@@ -1,7 +1,5 @@
 """Recognise the words that people and forms write in a table of preferences."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Find the columns of a table that hold rankings: the names of choices, or places such as "2nd"."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Recognise the layout of Doodle and Framadate, which have no heading above the names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

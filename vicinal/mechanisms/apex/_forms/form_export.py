@@ -1,7 +1,5 @@
 """Find the voters and the questions in a spreadsheet or an online form's export."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

@@ -1,7 +1,5 @@
 """Find the header of a table of preferences among its titles, by the stated headings or by its shape."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

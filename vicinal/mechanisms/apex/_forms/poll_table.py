@@ -1,7 +1,5 @@
 """Read a poll whose cells hold words such as "OK" or "Ja", as Doodle and Framadate export it."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

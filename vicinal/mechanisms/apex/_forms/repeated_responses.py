@@ -1,7 +1,5 @@
 """Keep only each person's last response to a form."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Sequence

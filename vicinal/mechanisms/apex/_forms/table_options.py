@@ -1,7 +1,5 @@
 """The options with which a user states how a table of preferences is to be read."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

@@ -2,8 +2,6 @@
 certificate: a bound on what it could have gained by deviating.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar

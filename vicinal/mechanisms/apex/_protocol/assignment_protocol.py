@@ -2,8 +2,6 @@
 round, and then bounds what it could have gained by deviating.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

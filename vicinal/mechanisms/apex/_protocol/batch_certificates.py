@@ -5,8 +5,6 @@ A voter's certificate has the same bits whether it is computed alone or in a bat
 only element-wise operations and sums within one voter's data, and no matrix products.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The weight of the regulariser in each round (R_t in Algorithm 1 of the APEX paper)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass

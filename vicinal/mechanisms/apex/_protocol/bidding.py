@@ -1,7 +1,5 @@
 """Bidding rules that use only an agent's own charges, and a token budget that cannot be overdrawn."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

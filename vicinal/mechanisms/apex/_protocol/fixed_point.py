@@ -1,7 +1,5 @@
 """Fixed-point bids and utilities, so that a sum does not depend on the order of addition."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ There are no bids. One wave over the spanning tree adds the voters' scores, or c
 or partners. Every agent then computes the same outcome, and breaks ties by the same draw.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import re

@@ -5,8 +5,6 @@ to the number of places, and the shorter side of a matching; being matched to a 
 An agent's *matrix index* is on the opposite side: a column for a row agent, and a row for a column agent.
 """
 
-from __future__ import annotations
-
 import functools
 import random
 from collections.abc import Mapping, Sequence

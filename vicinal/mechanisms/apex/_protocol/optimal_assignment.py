@@ -5,8 +5,6 @@ row and a column are removed, and all charges and price menus follow from that t
 several rows, so the work grows with the items and not with their places.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib.util
 import operator

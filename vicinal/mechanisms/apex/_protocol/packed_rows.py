@@ -1,7 +1,5 @@
 """Compact storage for the totals of a vote, which every voter keeps until the last round."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -6,8 +6,6 @@ so messages carry no round number. Waves may overlap. The overlap is set by the 
 graph, so the outcome is the same on every graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Regularised allocation and matching, in which every round gives a lottery over assignments."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

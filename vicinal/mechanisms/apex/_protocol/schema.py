@@ -4,8 +4,6 @@ The plugin interface passes these as plain dicts. The ``typed_*`` functions narr
 without copying or validating them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict, cast
 

@@ -1,7 +1,5 @@
 """Let the agents of one process share a result that each of them would compute from the same data."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import TypeVar, TypeVarTuple

@@ -1,7 +1,5 @@
 """APEX deviation strategies, which misreport preferences or alter bids."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.strategies.strategy import Strategy, require_fraction_size, require_positive_size

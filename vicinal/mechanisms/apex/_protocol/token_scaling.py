@@ -5,8 +5,6 @@ to report. Rules without a revision are those of version 0.1, which computes in 
 checked by them, and ``vicinal reproduce apex`` plays them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.apex._protocol.schema import typed_rules

@@ -4,8 +4,6 @@ Messages, measurements and results are bit-identical to those of ``placing``. Ea
 rule and token budget, and all share one history of the rounds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

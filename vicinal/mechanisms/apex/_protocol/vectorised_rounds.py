@@ -4,8 +4,6 @@ A total does not depend on the spanning tree, so a subtree's part of it is compu
 the message that carries it.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 Messages, measurements and results are bit-identical to those of ``voting``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ per-voter code in ``TokenBudget`` and ``voting_lottery.compute_vcg_charge``.
 Exponentials, logarithms, powers and sums go through ``math``, because NumPy's may differ in the last bit.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from itertools import repeat

@@ -2,8 +2,6 @@
 At the end it bounds what it could have gained by deviating.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Generator, Mapping, Sequence

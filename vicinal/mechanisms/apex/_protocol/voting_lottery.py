@@ -5,8 +5,6 @@ softmax of that sum, so no solver is needed, and agents with the same integer su
 agent computes its charge from the sum and its own contribution.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tell the user when a vote's lead is so clear that its lottery gives a minority no turn."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

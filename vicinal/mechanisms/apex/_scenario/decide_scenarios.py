@@ -4,8 +4,6 @@
 arguments, append notices to ``notes``, and return the scenario's sections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

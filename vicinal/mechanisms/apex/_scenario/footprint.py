@@ -2,8 +2,6 @@
 benchmarks/memory.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

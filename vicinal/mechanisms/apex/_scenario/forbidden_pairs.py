@@ -4,8 +4,6 @@ The pairs are public. Each agent's input lists them as agent -> indices of items
 side -> indices of its partners.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 

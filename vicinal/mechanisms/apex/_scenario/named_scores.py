@@ -1,7 +1,5 @@
 """Match scores that are given by name to alternatives, items and partners."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Say where the range of an agent's scores hides its preferences."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator, Sequence

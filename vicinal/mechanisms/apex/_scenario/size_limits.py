@@ -1,7 +1,5 @@
 """The limits on the size of a decision."""
 
-from __future__ import annotations
-
 # The limit on agents in ``vicinal decide``, where all run in one process, and under the rule "total".
 MAX_AGENTS = 5000
 # The limit on agents in a matching or a lottery over items, whose preferences must fit in one message.

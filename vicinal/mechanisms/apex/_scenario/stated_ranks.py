@@ -1,7 +1,5 @@
 """The ranks that agents gave to items or partners. They are shown with the outcome and do not affect it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Compute an agent's payoff from misreporting while the other agents repeat their honest bids."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """One agent's outcomes, charges and regret, computed by calling the user's optimiser."""
 
-from __future__ import annotations
-
 import math
 import statistics
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Participatory budgeting with APEX: fund a set of projects within a limit."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Mapping, Sequence

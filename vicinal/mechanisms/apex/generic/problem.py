@@ -1,7 +1,5 @@
 """The optimisation problem that a user supplies to APEX."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Find the averages that meet their tolerance only because it is relative to a wide range of inputs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

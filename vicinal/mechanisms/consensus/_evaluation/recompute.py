@@ -1,7 +1,5 @@
 """Recompute every agent's result of a consensus run from the scenario."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Random consensus instances for ``vicinal simulate``, and the checks of their results."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator, Mapping

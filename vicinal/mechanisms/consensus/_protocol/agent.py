@@ -1,7 +1,5 @@
 """Protocol entry points for consensus runs, with the signature that all mechanisms share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.node.consensus._runs import synchronous_run

@@ -1,7 +1,5 @@
 """Choose the algorithm of an average whose scenario names none."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import networkx as nx

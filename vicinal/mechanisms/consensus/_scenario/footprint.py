@@ -2,8 +2,6 @@
 benchmarks/memory.py.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from itertools import islice

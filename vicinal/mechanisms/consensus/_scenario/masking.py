@@ -1,7 +1,5 @@
 """The consensus scenarios that masked sums cover."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The bill of each household, and the table with one row per period."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Charts of the agents' power use under each shared limit, and of the limits' prices, period by period."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ takes the solver's multipliers only as a certificate. If they meet the condition
 the prices, whoever computed them.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The false inputs that the owner of a device may try, and what a schedule is then worth to that owner."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 

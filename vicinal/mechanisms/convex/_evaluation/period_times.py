@@ -1,7 +1,5 @@
 """The times at which the periods of a convex scenario begin."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -4,8 +4,6 @@ The plan reserves whole periods at ``min_power``, so that the limits hold while 
 stops when it is full, so the rest of its last period is neither drawn nor bought.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

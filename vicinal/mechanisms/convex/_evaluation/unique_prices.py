@@ -5,8 +5,6 @@ which an agent could shift its use either way pins the prices along it. If these
 limit's price, it must equal the central solver's.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Payoffs from misreporting costs while the other agents keep their final messages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar

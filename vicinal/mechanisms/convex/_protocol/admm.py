@@ -5,8 +5,6 @@ Each agent keeps a ``state`` per own limit and period, and all agents know its w
 branch only on numbers that came down the tree, so they stay in step on different processors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import replace
 from typing import Any

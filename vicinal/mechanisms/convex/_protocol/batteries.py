@@ -6,8 +6,6 @@ power, so any tangent bounds it from above, and a tangent that stays below the c
 constraint that rules overfilling out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 were solved before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """An agent's convex program in matrix form, and its scaling."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from typing import Any

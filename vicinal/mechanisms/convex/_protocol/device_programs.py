@@ -2,8 +2,6 @@
 keyword parameters are the keys of that device in a scenario.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise

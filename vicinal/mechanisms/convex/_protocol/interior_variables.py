@@ -3,8 +3,6 @@
 Each inequality has a slack s and a multiplier m. A ``target`` is the desired change of the products s m.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple

@@ -6,8 +6,6 @@ convex again, and gives the final schedules. The prices remain those of a plan w
 household that rounding moves to a more expensive period is compensated through its congestion payment.
 """
 
-from __future__ import annotations
-
 import math
 import zlib
 from collections.abc import Callable, Generator, Sequence

@@ -10,8 +10,6 @@ half of their request. Within a class the least laxity wins, and lots break ties
 their minimum. What is left goes to the admitted cars, in proportion to their unmet requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

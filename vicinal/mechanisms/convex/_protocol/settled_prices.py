@@ -5,8 +5,6 @@ the square of its error under a curved cost. So a search also looks at how far i
 price. All agents receive that step, and decide alike.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Run all convex agents of a network in one process, with the same messages as separate agents send."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The strategy of misreporting costs."""
 
-from __future__ import annotations
-
 from vicinal.interface.strategies.strategy import Strategy, require_positive_size
 
 

@@ -1,7 +1,5 @@
 """Compile cvxpy models into matrices, so that agents need not import cvxpy."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from collections.abc import Iterable

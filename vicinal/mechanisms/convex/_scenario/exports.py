@@ -1,7 +1,5 @@
 """Keep the buyers' fees out of what a seller earns."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

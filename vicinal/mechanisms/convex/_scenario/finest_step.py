@@ -1,7 +1,5 @@
 """Choose periods so short that no input changes within one, for a scenario without the key ``hours``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Estimate the memory use of convex agents. The constants for devices come from benchmarks/memory.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

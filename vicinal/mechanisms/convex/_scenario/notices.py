@@ -1,7 +1,5 @@
 """Tell the user where a convex scenario is planned differently than it is written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Determine the periods of a convex scenario from its keys and its time series."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import statistics

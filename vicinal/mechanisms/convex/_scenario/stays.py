@@ -1,7 +1,5 @@
 """Replace the vehicles' arrivals and departures with period numbers (docs/guides/time-series.md)."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -1,14 +1,12 @@
 """Reject devices and limits that are malformed, not convex, or infeasible on their own."""
 
-from __future__ import annotations
-
-import inspect
 import math
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 import numpy as np
 
+from vicinal._base.annotations import read_signature
 from vicinal._base.spelling import format_count
 from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
@@ -123,7 +121,7 @@ def read_endowments(table: ScenarioTable, members: Collection[str]) -> dict[str,
 def check_device(table: ScenarioTable) -> None:
     """Raise ``Invalid`` unless the device is convex and has a feasible, bounded schedule."""
     kind = table.values["device"]
-    parameters = inspect.signature(DEVICE_BUILDERS[kind]).parameters
+    parameters = read_signature(DEVICE_BUILDERS[kind]).parameters
     keys = [key for name, key in parameters.items() if name not in ("periods", "hours", "floor")]
     table.check_keys([key.name for key in keys], [key.name for key in keys if key.default is key.empty])
     power = table.values.get("power", 0.0)

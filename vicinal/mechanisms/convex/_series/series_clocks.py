@@ -1,7 +1,5 @@
 """Convert the written times of a series' rows to Unix times, also on the days when the clocks change."""
 
-from __future__ import annotations
-
 import functools
 import math
 from collections import Counter

@@ -1,7 +1,5 @@
 """Choose the column of a series' values, and find the zone that its table states."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal

@@ -1,7 +1,5 @@
 """Describe in one line how a file of series was read."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -3,8 +3,6 @@
 A flaw is an error if the plan uses its row. Elsewhere in the file, it is only worth a notice.
 """
 
-from __future__ import annotations
-
 import bisect
 import math
 from collections.abc import Callable, Sequence

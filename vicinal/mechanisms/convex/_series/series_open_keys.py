@@ -3,8 +3,6 @@
 A reader goes on with any of the readings after such a doubt, so that one refusal can name all the keys.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -2,8 +2,6 @@
 (docs/guides/time-series.md).
 """
 
-from __future__ import annotations
-
 import bisect
 import math
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ A register may have a clock time of that hour only once, which would pass for su
 rows shows when the clocks went back.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

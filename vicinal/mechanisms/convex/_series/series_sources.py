@@ -1,7 +1,5 @@
 """Load the table of a series from a file or from Python data, once for all series that share it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime

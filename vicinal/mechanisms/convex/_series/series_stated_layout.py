@@ -1,7 +1,5 @@
 """Find the table of a series in its file by the headings that the keys ``time`` and ``column`` state."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recognise a meter's running total, and turn its readings into the energy that was used between them."""
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import replace
 from functools import partial

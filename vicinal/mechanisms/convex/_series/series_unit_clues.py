@@ -12,8 +12,6 @@ a title. These do not apply:
 Prices above 3 are too large to be per kWh, so ``series_units.choose_unit`` gives them such a unit too.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import re

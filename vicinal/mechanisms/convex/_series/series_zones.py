@@ -1,7 +1,5 @@
 """Find the time zone that a table states for a series."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -2,8 +2,6 @@
 energy, and each gets either 0 or at least its minimum power.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Generator
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 (energy still needed, or room temperature) from one decision to the next.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

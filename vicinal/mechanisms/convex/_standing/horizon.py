@@ -2,8 +2,6 @@
 standing network plans. Those periods move forward with every decision.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from datetime import datetime

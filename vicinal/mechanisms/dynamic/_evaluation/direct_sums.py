@@ -4,8 +4,6 @@ The solver only says what is believed and played in each state, and which state 
 to the same state have the same future, so each state is summed once.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

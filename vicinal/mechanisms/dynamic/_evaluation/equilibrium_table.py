@@ -1,7 +1,5 @@
 """Tabulate the equilibrium of a dynamic game at the beliefs that a run reached."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Define the columns of the table that shows each player's outcome of a dynamic game."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

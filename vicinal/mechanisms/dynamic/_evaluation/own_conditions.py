@@ -1,7 +1,5 @@
 """Hold the table of an equilibrium against the conditions of ``direct_sums``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Compute the realised payoffs of a game from all players' private types, which no single agent knows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Define how a player can deviate in a dynamic game, and compute its expected payoff from doing so."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar

@@ -1,7 +1,5 @@
 """Random dynamic games for ``vicinal simulate``: two players on any graph, with the others as relays."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

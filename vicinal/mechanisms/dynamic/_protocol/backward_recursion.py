@@ -1,7 +1,5 @@
 """Solve a game on a grid of beliefs by backward recursion, from the last stage to the first."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ multiples of 1/n, including the vertices, where the type is known. Interpolation
 triangulation for each agent, and multilinear across agents.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Bayesian updates of the public beliefs from observed actions (Sinha's thesis, equation 6.7)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Decide by a game's size whether it can be solved on a grid of beliefs, or else at every history."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 be replayed.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 The belief update depends on the candidate prescription, so the stage game has no fixed payoff matrix.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass

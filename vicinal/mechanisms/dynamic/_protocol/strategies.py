@@ -1,7 +1,5 @@
 """Deviation strategies for dynamic games. Agent processes import this module."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -6,8 +6,6 @@ slot may play. Patterns are ordered by their number of free probabilities, then 
 mixed slots, then by the game's order of actions, with the last slot varying fastest.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 from dataclasses import dataclass

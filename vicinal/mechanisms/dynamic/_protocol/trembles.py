@@ -5,8 +5,6 @@ A tremble is a probability too small to be sampled or to change a payoff. Bayes'
 types' trembles into a belief, so the policy tables carry these beliefs and every agent verifies them.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING

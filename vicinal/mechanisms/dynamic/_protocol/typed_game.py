@@ -3,8 +3,6 @@
 It is built from the public rules and the players' ids. Array axes follow the ids in ascending order.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import json

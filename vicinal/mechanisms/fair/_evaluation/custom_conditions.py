@@ -3,8 +3,6 @@
 Arrays of shares and taxes have a first axis for the agent, and one more for each agent's report.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Measures of inequality."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

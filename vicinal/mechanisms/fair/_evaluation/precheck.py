@@ -1,7 +1,5 @@
 """Check before a run that taxes can make truthful reporting optimal at the requested level of fairness."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.system.installation import install_extra_command

@@ -1,7 +1,5 @@
 """Recompute every agent's result from the true types, and test the taxes by the judge's own sums."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping

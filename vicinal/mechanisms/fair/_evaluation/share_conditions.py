@@ -4,8 +4,6 @@ Shares are fair if there is one price that equals each marginal fair value, exce
 the marginal cost of supply, or more if the capacity is used up.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A tax depends on the shares that other reports would give. Those come from the a
 after they have met the conditions of ``share_conditions``.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from typing import TYPE_CHECKING

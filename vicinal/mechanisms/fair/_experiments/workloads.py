@@ -1,7 +1,5 @@
 """Random fair-sharing instances for ``vicinal simulate``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING

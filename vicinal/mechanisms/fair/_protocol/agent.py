@@ -1,7 +1,5 @@
 """The fair-sharing protocols: commit to a type, reveal it, and compute all shares and taxes locally."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ the difference constraints in ``interim``. The taxes here vary with the other re
 balance or ex-post rationality requires it.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from typing import TYPE_CHECKING

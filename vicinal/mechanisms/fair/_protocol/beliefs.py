@@ -4,8 +4,6 @@ Types are identically distributed. They are either independent, or independent g
 such as the weather. In the second case an agent's own type is informative about the others.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ Agents are symmetric ex ante, so taxes by type counts are as good as taxes by id
 rounding and in their choice among optimal tables, whereas verification needs only sums.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Mapping

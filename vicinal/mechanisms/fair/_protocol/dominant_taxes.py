@@ -4,8 +4,6 @@ See section 5.3 of Sinha's thesis. The other reports determine the shares that a
 or low. No constraint links the taxes of different agents, so each tax is computed separately.
 """
 
-from __future__ import annotations
-
 import functools
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ See section 5.4 of Sinha's thesis. Taxes are Bayesian incentive compatible if ev
 most ``gains[k][j]`` more for reporting k than for reporting j.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Callable

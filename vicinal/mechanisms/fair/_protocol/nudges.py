@@ -8,8 +8,6 @@ it has no best response, and no equilibrium contains a misreport. This needs con
 ``equilibria`` examines quantised ones.
 """
 
-from __future__ import annotations
-
 import functools
 from dataclasses import replace
 from typing import TYPE_CHECKING

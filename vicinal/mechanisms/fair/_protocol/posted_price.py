@@ -4,8 +4,6 @@ This baseline from chapter 5 of Sinha's thesis needs no reports. Demand is 2 max
 of the minimum share, so a household may get nothing.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

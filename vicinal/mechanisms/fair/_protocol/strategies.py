@@ -1,7 +1,5 @@
 """Deviation strategies for fair sharing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from vicinal.interface.strategies.bundled import Scale, Shift

@@ -4,8 +4,6 @@ See equation 5.13 of Sinha's thesis and its derivation. SciPy's HiGHS is importe
 solves the program, and only if ``bayesian_taxes`` has no closed form, as with correlated types.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@ therefore removes all misreports. The taxes are not anonymous: the table has one
 agent. One agent computes it, and the others verify it.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

@@ -1,7 +1,5 @@
 """Define the ``[environment]`` and ``[mechanism]`` sections of a scenario file for fair sharing."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """Convert a scenario's table of quadratic utilities to fair-sharing types: one number per agent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Find the goods and features that are far off for their own size, although the run's tolerance is met."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

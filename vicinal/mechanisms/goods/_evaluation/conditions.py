@@ -5,8 +5,6 @@ show a fault in those. The conditions are tested in amounts, because a slope may
 right for an agent if it lies between the slopes a little above and a little below the agent's amount.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from functools import partial

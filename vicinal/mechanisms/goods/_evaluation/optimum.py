@@ -5,8 +5,6 @@ strictly concave aggregate function, with known curvature bounds, to a constant.
 single agent's gradient solve this equation to rounding accuracy.
 """
 
-from __future__ import annotations
-
 import abc
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ The results are bit-identical to those of ``vicinal.mechanisms.goods._evaluation
 utilities.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

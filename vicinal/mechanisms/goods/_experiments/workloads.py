@@ -1,7 +1,5 @@
 """Random goods problems for ``vicinal simulate``, and the properties that their results must have."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

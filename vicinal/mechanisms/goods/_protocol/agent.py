@@ -2,8 +2,6 @@
 the network, agrees on parameters with the others, and plays until all stop.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator
 from dataclasses import astuple, dataclass

@@ -2,8 +2,6 @@
 accuracy guarantee is the same as with synchronous rounds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator
 from functools import partial

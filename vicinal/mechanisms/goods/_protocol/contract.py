@@ -2,8 +2,6 @@
 allocation and tax rule.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.interface.contract import Contract

@@ -12,8 +12,6 @@ neighbours, and the largest curvature to all agents (docs/reference/limits.md).
 centrally before a run.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass

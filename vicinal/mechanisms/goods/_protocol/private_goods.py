@@ -11,8 +11,6 @@ Messages, proxies, Z_i and S_i are those of ``vicinal.mechanisms.goods._protocol
 At the Nash equilibrium p_i = lambda* and x_i = x_i*, and the taxes sum to zero.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

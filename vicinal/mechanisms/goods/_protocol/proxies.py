@@ -18,8 +18,6 @@ which a best response makes zero. A contract adds allocation, price, and the dem
 With derived units, the penalty is weighted by the typical price over the typical amount; see ``scales``.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

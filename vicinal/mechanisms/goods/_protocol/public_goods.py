@@ -22,8 +22,6 @@ which is that of a strictly concave maximisation over the allocation:
 At the Nash equilibrium x_i = x* and p_i = mu_i* = grad v_i(x*), and the taxes sum to zero.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The type of the public rules is ``GoodsRules``, which the shared best-response loop defines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NotRequired, TypedDict, cast
 

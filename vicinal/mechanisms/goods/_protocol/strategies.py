@@ -2,8 +2,6 @@
 public-goods and "summary" mechanisms.
 """
 
-from __future__ import annotations
-
 import copy
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Estimate how much an agent would take of goods that are free. A limit may be far above that."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

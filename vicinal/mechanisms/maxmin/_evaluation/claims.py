@@ -1,7 +1,5 @@
 """Collect the links that agents claimed to need, and compute the allocation that follows from such claims."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Recompute every agent's result of a maxmin run from the scenario, for ``vicinal check``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Payoffs from misreporting needs while the other agents' reports stay fixed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar

@@ -2,8 +2,6 @@
 over all links, of capacity divided by number of users.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Collection, Generator, Mapping

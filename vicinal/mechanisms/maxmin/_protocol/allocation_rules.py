@@ -3,8 +3,6 @@
 Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A report is a set of links.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 

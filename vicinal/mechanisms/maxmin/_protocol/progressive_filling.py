@@ -4,8 +4,6 @@ An agent's dominant share is the largest fraction of any one supply that it uses
 together. When a link is full its users keep their shares, and the others continue.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Generator, Mapping, Sequence

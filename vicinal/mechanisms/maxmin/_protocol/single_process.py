@@ -3,8 +3,6 @@
 Discovery by each agent takes time quadratic in the number of agents, and most of a large run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -2,8 +2,6 @@
 guarantees therefore do not apply.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

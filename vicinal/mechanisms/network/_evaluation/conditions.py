@@ -1,7 +1,5 @@
 """Test a network's allocation and quoted prices by the optimality conditions, without a solver."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Build every agent's allocation and tax rule (its contract) for a network game."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Unlike the agents, the runner knows all utilities. It can therefore search for a
 deviating from the optimum, or lose by participating.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ The proof uses the duality gap, which cannot fall below the rounding error of th
 is nearly flat, very different shares can differ in value by less than that error.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Mapping

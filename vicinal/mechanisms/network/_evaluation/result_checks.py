@@ -1,7 +1,5 @@
 """The checks and statistics in the result table of a network run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 The modules of the contracts state the formulas. Only their public parameters are used here, not their sums.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from itertools import pairwise

@@ -10,8 +10,6 @@ every eta, but with balance "everywhere" individual rationality needs a small on
 Agents cannot check this, because none knows the optimum. The runner searches before the run.
 """
 
-from __future__ import annotations
-
 import copy
 import math
 import sys

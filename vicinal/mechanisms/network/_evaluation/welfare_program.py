@@ -1,7 +1,5 @@
 """The problem of maximising the agents' total utility within the link capacities, in matrix form."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Random network problems for ``vicinal simulate``, and the invariants that their runs must satisfy."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial

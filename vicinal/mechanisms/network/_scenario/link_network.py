@@ -1,7 +1,5 @@
 """Resolve a network scenario into links, a communication graph and the agents' private inputs."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Collection, Mapping, Sequence

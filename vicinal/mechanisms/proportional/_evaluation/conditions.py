@@ -3,8 +3,6 @@
 A single market is a network of one edge. Marginal values and costs are bounded by chords of the curves.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Central computation of a market's Nash equilibrium and welfare optimum."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The measures of incentives, welfare and balance that the judges of single and network markets share."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

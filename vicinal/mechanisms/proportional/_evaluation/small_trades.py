@@ -1,7 +1,5 @@
 """Hold each trade of a market against its own size, which may be far below the smallest capacity."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

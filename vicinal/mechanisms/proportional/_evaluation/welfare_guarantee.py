@@ -2,8 +2,6 @@
 to which this applies.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Compute a player's payoff if it changes its bid while the other players' bids stay fixed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

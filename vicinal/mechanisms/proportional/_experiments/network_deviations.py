@@ -1,7 +1,5 @@
 """Payoffs of players that misreport their valuation or cost in a market on a network."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

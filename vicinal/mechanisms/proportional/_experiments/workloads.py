@@ -1,7 +1,5 @@
 """Random markets for ``vicinal simulate``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 

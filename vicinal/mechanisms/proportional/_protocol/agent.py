@@ -5,8 +5,6 @@ coordinator. It posts a price or announces whose turn it is, and it sees bids bu
 agents decide together when to stop, using the ``counters`` protocol.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Bidding dynamics: a player responds either to a posted price or to the sum of the other bids."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple, Protocol

@@ -3,8 +3,6 @@
 The resource agent, which collects the bids, does this. In a market without one, every player does.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ Every player runs the price search on bit-identical inputs, so all arrive at the
 sum of bids is computed either by gossip averaging or exactly, over a spanning tree that the players elect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -6,8 +6,6 @@ proportional mechanism has c = 1, so a consumer pays its bid; larger c give a fa
 mechanisms. Players affect each other only through T.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

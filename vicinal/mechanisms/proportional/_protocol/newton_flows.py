@@ -3,8 +3,6 @@
 It uses only arithmetic and ``math.fsum``, so its bits depend neither on the machine nor on a set's order.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ demand, and adjusts the price.
 Excess demand decreases with the price for all valid curves, so the root stays bracketed without any tuning.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 # The first price tried, as a fraction of the consumers' largest marginal value. The search keeps multiplying

@@ -2,8 +2,6 @@
 every run either converges or reports a stall.
 """
 
-from __future__ import annotations
-
 import math
 
 from vicinal.mechanisms.proportional._protocol.price_posting import (

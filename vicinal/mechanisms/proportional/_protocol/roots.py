@@ -1,7 +1,5 @@
 """Root finding for decreasing functions, to machine precision."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 # The iteration limit. Bisection from 1 needs about 60 steps to reach double precision, and 1,100 to reach the

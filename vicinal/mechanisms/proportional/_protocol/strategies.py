@@ -1,7 +1,5 @@
 """Protocols of deviating players, for ``vicinal deviate``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 

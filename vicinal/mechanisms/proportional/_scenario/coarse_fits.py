@@ -4,8 +4,6 @@ One polynomial may cover a whole capacity, and its error then grows with the fun
 A fit that is accurate enough stays as it is, because a finer one takes time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Prepare a user's valuation or cost for the amounts that its player can trade."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Random problems for simulating the summary mechanism, and the properties that their results must have."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 

@@ -27,8 +27,6 @@ The plain contract of the thesis (4.14) has x_i = y_i - A_i/(N-1) + c/N: w_i = 1
 B must be summed over k != i. Subtracting i's term from a total feeds rounding errors back and never settles.
 """
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Index arithmetic for the vectorised summary mechanism, which stacks many agents' messages in one array."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

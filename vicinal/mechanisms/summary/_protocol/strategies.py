@@ -1,7 +1,5 @@
 """The protocol of a deviating agent in the summary mechanism."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.goods._protocol.strategies import StrategyAdapter

@@ -1,7 +1,5 @@
 """An agent's position in the spanning tree, and the exchange of message layouts between neighbours."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise

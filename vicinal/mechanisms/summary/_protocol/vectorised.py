@@ -4,8 +4,6 @@ Messages and results are bit-identical to those of that protocol, so sums must b
 tree is built by one protocol per agent, unless ``start_whole_network`` applies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -55,8 +55,6 @@ of messages, so its row has a constant below 1, and every other row depends on i
 rate depends on that agent's distance from its bounds and is not reported.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

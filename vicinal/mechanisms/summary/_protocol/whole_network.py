@@ -5,8 +5,6 @@ This covers the default variant, "anchored", with separable quadratic utilities.
 are bit-identical to those of the per-agent protocol ``run_summary_agent``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import replace

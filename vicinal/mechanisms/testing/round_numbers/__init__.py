@@ -3,8 +3,6 @@
 The answers come from bisection and closed forms. Nothing here imports a mechanism, its judge or its planner.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.testing.round_numbers import _decisions, _dispatch, _goods, _links, _markets

@@ -1,7 +1,5 @@
 """Small test problems with known answers, in which power generators meet a demand at least cost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import CaseSampler, bisect_decreasing

@@ -1,7 +1,5 @@
 """Small test problems with known answers, in which agents share one divisible good."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Mapping, Sequence

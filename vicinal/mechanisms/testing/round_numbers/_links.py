@@ -1,7 +1,5 @@
 """Small test problems with known answers, in which flows share two links."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Small test problems with known answers for a market of suppliers and consumers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from vicinal.mechanisms.testing.round_numbers._sampler import CaseSampler, bisect_decreasing

@@ -1,7 +1,5 @@
 """Helpers that sample small test problems with simple numbers, and compute their answers by bisection."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Callable

@@ -5,8 +5,6 @@ leaves open are fixed here: a free request gets the smallest amount that the age
 more than the supply. Bids are represented by their costs, as in ``bids``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

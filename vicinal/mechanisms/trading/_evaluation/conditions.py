@@ -1,7 +1,5 @@
 """Test a trading post's amounts and prices by the conditions of equilibrium, without the agents' code."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING

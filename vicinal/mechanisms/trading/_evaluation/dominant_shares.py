@@ -3,8 +3,6 @@
 An agent's dominant share is the largest fraction of any one supply that it uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

@@ -7,8 +7,6 @@ With P_i the sum of q_j over agent i's links, the amounts are u_i = P_i^(-1/powe
 The solver is an interior-point Newton method and is independent of the agents' algorithm.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Recompute every agent's result of a trading post from the reported bids."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Payoffs from misreporting needs while the others keep their final bids from a truthful run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 

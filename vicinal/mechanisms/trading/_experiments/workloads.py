@@ -2,8 +2,6 @@
 links managed by itself and its neighbours.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ A link is held by a separate agent or by one of its users. The holder receives o
 Each bidder knows the links that it needs and their holders.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The asynchronous trading post, in which bids and prices respond to the latest message received."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """A bidder's state in the trading post: its bids, the bandwidth that they buy, and its regret."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple

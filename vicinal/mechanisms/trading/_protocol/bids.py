@@ -5,8 +5,6 @@ Source: Plaut, "Optimal Nash equilibria for bandwidth allocation". A bid b costs
 underflow near rho = 1. A cost of ``None`` is the special bid beta, which requests a link for free.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A link's state during a run: the bids received, its price and its convergence test."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

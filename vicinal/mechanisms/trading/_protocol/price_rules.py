@@ -9,8 +9,6 @@ the planner's problem:
 Here P_i is the sum of q_j over agent i's links, and -phi'(P) = P^(-1/power).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

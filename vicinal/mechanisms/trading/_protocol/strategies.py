@@ -1,7 +1,5 @@
 """The strategy of misreporting needs in the ``bandwidth`` environment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, cast
 

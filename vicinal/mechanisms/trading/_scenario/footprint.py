@@ -1,7 +1,5 @@
 """Estimate the memory use of the bandwidth mechanisms. The constants come from benchmarks/memory.py."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The [mechanism] section of a scenario that runs the trading post."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field, model_validator

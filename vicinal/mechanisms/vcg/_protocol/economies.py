@@ -3,8 +3,6 @@
 This suits links and devices, whose prices depend on each other. It costs N more price searches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Give each agent the sum of all other agents' arrays, in such a way that it cannot influence that sum."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from functools import reduce
 from typing import TYPE_CHECKING

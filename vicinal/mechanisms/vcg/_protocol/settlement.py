@@ -1,7 +1,5 @@
 """The last step of VCG payments: sum the taxes, spread any failure, and build the agent's result."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass, fields, make_dataclass, replace
 from functools import cache

@@ -4,8 +4,6 @@ This suits goods, whose claims are sums of convex functions of one number each. 
 and the size of a message does not grow with the number of agents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

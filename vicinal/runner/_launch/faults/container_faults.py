@@ -5,8 +5,6 @@ in this container, their processes take commands over a control connection, and 
 visible from here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Callable, Mapping

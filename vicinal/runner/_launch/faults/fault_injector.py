@@ -7,8 +7,6 @@ in any other run. For containers, see ``vicinal.runner._launch.faults.container_
 Fault times count from the moment the hosts are told to start. See docs/guides/faults.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

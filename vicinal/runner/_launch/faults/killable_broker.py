@@ -5,8 +5,6 @@ If a scenario kills the broker, `vicinal compose` shares the broker container's 
 recorder. Mosquitto runs under a shell that suspends itself after a kill and restarts Mosquitto on SIGCONT.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

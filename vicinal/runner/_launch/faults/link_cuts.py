@@ -2,8 +2,6 @@
 in the run directory, and the runner polls that file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 agents and the broker applies these decisions on each link.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING

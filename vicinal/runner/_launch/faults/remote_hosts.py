@@ -4,8 +4,6 @@ other containers.
 ``vicinal.node._process.fault_target`` implements the host's side and documents the messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """Give async agents in processes the folders for their operations, and merge these into the run's history."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Mapping

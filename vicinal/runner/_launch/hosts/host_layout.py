@@ -1,7 +1,5 @@
 """Which agents run in which process (host), and how the processes connect to the broker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

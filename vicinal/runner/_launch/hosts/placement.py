@@ -1,7 +1,5 @@
 """Decide which agents share a process (a host), so that few edges join different hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Restart agent processes that were killed. To its neighbours, a restarted agent just looks slow."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable

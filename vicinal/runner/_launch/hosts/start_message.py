@@ -2,8 +2,6 @@
 run and how to reach the broker. It is passed over a socket or in a file.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 ``vicinal.node._process.async_agents.start_wave`` describes how they use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 

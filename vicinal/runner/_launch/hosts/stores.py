@@ -1,7 +1,5 @@
 """Temporary directories (stores) in which agents save their state for crash recovery."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A loopback port through which one spawned process connects to the runner."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hmac

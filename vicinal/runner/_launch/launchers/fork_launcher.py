@@ -1,7 +1,5 @@
 """The launcher that forks each host from a server that has done the imports; see ``fork_server``."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ The server's imports take half as long as the runner's. Commands start it early 
 so that both import in parallel. This module must therefore import nothing heavy.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

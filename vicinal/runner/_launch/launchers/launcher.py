@@ -9,8 +9,6 @@ during them shows as no further restart. The agents of one run share a hash seed
 ``PYTHONHASHSEED``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

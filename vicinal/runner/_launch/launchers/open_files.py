@@ -1,7 +1,5 @@
 """Raise the limit on open files for large runs. Most shells set it to 1024, and Windows has none."""
 
-from __future__ import annotations
-
 import os
 
 from vicinal._base.spelling import format_count

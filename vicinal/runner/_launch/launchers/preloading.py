@@ -4,8 +4,6 @@ The user's own modules are never among them: each process runs those itself, so 
 state. This module imports nothing heavy, because commands use it before they load the launcher.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

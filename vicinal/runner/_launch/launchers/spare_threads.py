@@ -1,7 +1,5 @@
 """Name the limit on processes and threads before a run, since whatever meets it fails in its own way."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from vicinal._base.notice import Notice

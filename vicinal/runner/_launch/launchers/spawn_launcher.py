@@ -1,7 +1,5 @@
 """The launcher that starts each host as a new interpreter; see ``vicinal.node._process.spawn_server``."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Plot the distance from equilibrium against the number of rounds."""
 
-from __future__ import annotations
-
 import statistics
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Reproduce the examples and Theorem 5 of the APEX paper, and measure the approach to equilibrium."""
 
-from __future__ import annotations
-
 import json
 import statistics
 from collections.abc import Callable, Iterator

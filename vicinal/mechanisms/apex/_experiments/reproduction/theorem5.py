@@ -5,8 +5,6 @@ the lottery's support. Given the support, there are as many equations as unknown
 them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

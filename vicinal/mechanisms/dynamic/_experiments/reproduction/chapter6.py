@@ -1,7 +1,5 @@
 """Compare Figures 20 to 24 of Sinha's thesis, and its claims about them, with the computed equilibria."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Plot Figures 20, 21 and 23 of Sinha's thesis: the probability that a low-cost agent contributes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Compute exactly how well types are learnt in an endless game, from the Markov chain of public beliefs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

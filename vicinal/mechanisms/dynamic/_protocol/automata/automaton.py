@@ -7,7 +7,7 @@ The last axis of every array is that of the states. As in Sinha's thesis, ``pi``
 import itertools
 import math
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -15,7 +15,9 @@ from vicinal.mechanisms.dynamic._protocol import beliefs as public
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
 from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array, Index, multiply_in_order, sum_in_order
 from vicinal.mechanisms.dynamic._protocol.stage_game import regret_by_type
-from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 # Beliefs within this distance differ only by rounding.
 SAME_BELIEF = 1e-11

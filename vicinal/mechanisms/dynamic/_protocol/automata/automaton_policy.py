@@ -1,19 +1,22 @@
 """Verify and look up strategies that form a finite automaton."""
 
 import functools
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.mechanisms.dynamic._protocol.automata.automaton import Automaton, by_type, measure_errors
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
-from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
 from vicinal.mechanisms.dynamic._protocol.policy import (
     EquilibriumPolicy,
     History,
     PolicyVerification,
     PublicBeliefs,
 )
-from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 
 def tabulate_automaton(automaton: Automaton) -> PolicyTable:

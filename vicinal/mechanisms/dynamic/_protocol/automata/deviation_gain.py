@@ -7,11 +7,11 @@ import numpy as np
 
 from vicinal.mechanisms.dynamic._protocol.automata import automaton as automata
 from vicinal.mechanisms.dynamic._protocol.automata.automaton_policy import AutomatonPolicy, to_public_beliefs
-from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy
 from vicinal.mechanisms.dynamic._protocol.reachable_beliefs import MERGE_DECIMALS, interpolate_payoffs
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy
 
 # The limits of the search, which keep it to seconds. Beyond them it trusts the policy's own payoffs.
 MAX_SEARCHED_BELIEFS = 1000

@@ -4,6 +4,7 @@ The method is Levenberg and Marquardt's. Its constants were tuned on the thesis'
 """
 
 import math
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -11,7 +12,9 @@ from vicinal.mechanisms.dynamic._protocol.automata import automaton as automata
 from vicinal.mechanisms.dynamic._protocol.automata.automaton import Automaton, by_action, by_type, drop_small
 from vicinal.mechanisms.dynamic._protocol.beliefs import bayes_rule_terms
 from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array, Index, sum_in_order
-from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 MAX_STEPS = 60
 # The method gives up if its error has not fallen by a fifth in this many steps.

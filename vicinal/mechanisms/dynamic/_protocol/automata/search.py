@@ -8,19 +8,22 @@ tuned on the thesis' game and on random ones.
 import random
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.mechanisms.dynamic._protocol.automata import automaton as automata
 from vicinal.mechanisms.dynamic._protocol.automata.automaton import Automaton, by_action, drop_small, flatten
 from vicinal.mechanisms.dynamic._protocol.automata.equations import AutomatonEquations
-from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
-from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid
 from vicinal.mechanisms.dynamic._protocol.beliefs import FREE_UPDATE, SOLVED_UPDATE
-from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
-from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
 from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame, regret_by_type
-from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
+    from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
 # How an automaton is unrolled: the distance within which beliefs are merged, and the number of states after
 # which all are merged that rule out the same types.

@@ -9,8 +9,6 @@ A *jet* is an array whose first axis holds a value followed by its derivatives. 
 bit-identical on every machine is used; see ``exact_arrays``.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

@@ -4,8 +4,6 @@ With much smoothing the solution is unique. For almost all weights, a path leads
 equilibrium. The path may turn back, so it is followed by arc length, with a predictor and Newton's corrector.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Iterator

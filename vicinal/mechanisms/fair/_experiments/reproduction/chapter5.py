@@ -1,7 +1,5 @@
 """The entry point of ``vicinal reproduce chapter5``."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import TYPE_CHECKING

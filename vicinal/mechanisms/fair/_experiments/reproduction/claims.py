@@ -1,7 +1,5 @@
 """Compare the values published in sections 5.2, 5.6 and 5.7 of Sinha's thesis with the computed ones."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator, Sequence

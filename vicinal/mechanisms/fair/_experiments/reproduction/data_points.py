@@ -1,7 +1,5 @@
 """Run the agents for each data point in chapter 5 of Sinha's thesis, and collect their shares and taxes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Plot Figures 16 to 18 of Sinha's thesis from the saved results."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

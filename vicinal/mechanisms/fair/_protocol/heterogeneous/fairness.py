@@ -1,7 +1,5 @@
 """A user's convex function f in the objective v - eps f(v), equation (5.4) of Sinha's thesis."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 

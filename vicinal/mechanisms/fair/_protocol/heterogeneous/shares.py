@@ -1,7 +1,5 @@
 """Fair shares for arbitrary concave valuations, by bisection on the price."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Find identical agents, and give them identical taxes. Arrays are laid out as in the module ``taxes``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

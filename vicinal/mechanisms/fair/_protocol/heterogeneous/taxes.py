@@ -4,8 +4,6 @@ Arrays have one axis per agent, indexed by its report. ``worth[i]`` has a furthe
 true type, and ``beliefs[i]`` is its prior over the profiles.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

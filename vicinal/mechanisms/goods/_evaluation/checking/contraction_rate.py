@@ -2,8 +2,6 @@
 recomputed for the check.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ small and large changes of each entry, scaled messages, the neighbours' messages
 climbs from the best candidate by parabolic line searches along coordinates and random directions.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Utilities are strictly concave with known curvature bounds, so an allocation tha
 conditions is near the optimum. The bounds need neither the optimum nor a solver.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

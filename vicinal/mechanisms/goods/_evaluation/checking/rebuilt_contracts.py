@@ -5,8 +5,6 @@ depend only on the scenario. Running those protocols in lockstep reproduces the 
 data from the recorded run.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

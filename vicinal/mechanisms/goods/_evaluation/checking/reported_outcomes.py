@@ -1,7 +1,5 @@
 """Read the agents' reported outcomes, and recompute them from their final messages."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The entry point of ``vicinal reproduce chapter4``, which covers section 5.2 of the thesis."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """The convergence curve of one run, stored as a self-describing Parquet file."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Figures 12 to 15 of the thesis, drawn from recorded runs."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

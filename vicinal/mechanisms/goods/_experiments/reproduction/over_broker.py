@@ -4,8 +4,6 @@ Each agent records its messages as well as its outcome, so no observer needs acc
 recorder collects the rows over the same broker, and the distances are computed from the record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, cast
 

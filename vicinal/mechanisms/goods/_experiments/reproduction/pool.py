@@ -1,7 +1,5 @@
 """A process pool for the reproduction's runs. It saves each run's convergence curve and displays progress."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -4,8 +4,6 @@ The thesis prints no round counts. The medians here were computed for the same i
 array program, and ``tests/mechanisms/goods/reference`` recomputes them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

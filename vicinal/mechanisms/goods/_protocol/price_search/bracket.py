@@ -5,8 +5,6 @@ variable is the level and each agent replies with its marginal value. Decisions 
 so all agents take the same steps.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable

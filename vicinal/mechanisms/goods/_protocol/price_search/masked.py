@@ -4,8 +4,6 @@ It sends no maxima and no final message, because both show an agent's data to it
 computes its equilibrium tax itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import TYPE_CHECKING
 

@@ -2,8 +2,6 @@
 round.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from functools import partial
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 agents the same prices, bit for bit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from functools import partial
 from typing import TYPE_CHECKING

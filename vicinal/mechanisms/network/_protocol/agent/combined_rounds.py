@@ -3,8 +3,6 @@
 The linear mechanism uses this to flood quotes within groups while it computes sums for each constraint.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Any, TypeVar
 

@@ -1,7 +1,5 @@
 """The outcome of one iteration of a network mechanism, and its format in snapshots."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 

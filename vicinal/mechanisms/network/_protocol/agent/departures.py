@@ -9,8 +9,6 @@ The reduced problem is the one that a scenario without the departed agents would
 example if a link has one user or its members are disconnected. In that case no agent gets a result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator
 from typing import TYPE_CHECKING
 

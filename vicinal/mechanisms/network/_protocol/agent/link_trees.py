@@ -5,8 +5,6 @@ This is the alternative to flooding all quotes. Messages do not grow with the nu
 agents see subtree sums instead of individual quotes. The number of rounds is twice the height of the tree.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Agents flood a summary of each link. In the same rounds, they find the network-wide minima of their values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Mapping
 from typing import Any
 

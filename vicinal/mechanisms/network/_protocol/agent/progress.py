@@ -1,7 +1,5 @@
 """Decide whether the outcome of a network mechanism is accurate, and whether its prices have stalled."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 with a table of everyone's quotes.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ keep their capacity, and a group with one remaining member is dissolved. A link 
 dropped if that user's other links already keep it below the capacity. The contract validates the result.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from typing import TypeVar

@@ -4,8 +4,6 @@ As in ``link_sums``, a full table and a convergecast of exact partial sums give 
 individual quotes, so their members flood a separate table.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

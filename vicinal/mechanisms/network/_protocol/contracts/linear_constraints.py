@@ -2,8 +2,6 @@
 groups of agents that share a public good and so must get equal allocations.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field

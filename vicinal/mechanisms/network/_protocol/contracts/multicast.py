@@ -19,8 +19,6 @@ At an equilibrium, every group's prices add up to the link's multiplier, and a r
 has the price 0.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ It uses Python floats in a fixed order so that all agents get the same bits. Lin
 differ in the last bit between machines.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -12,8 +12,6 @@ projected in the metric of the step sizes:
 Here s_i = 1 + the sum of |A_li| over i's active rows. Every member keeps a replica of all offsets.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 multicast prices, which ``multicast_model`` defines.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -2,8 +2,6 @@
 that agents sharing a public good get equal amounts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

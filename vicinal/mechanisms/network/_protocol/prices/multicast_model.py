@@ -13,8 +13,6 @@ solution.
 As in ``active_set``, Python floats are used in a fixed order so that all agents get the same bits.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

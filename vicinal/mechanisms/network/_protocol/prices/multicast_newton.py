@@ -20,8 +20,6 @@ minimum. Near any non-optimal point, that minimum is below D by an amount bounde
 involves only P and lambda, so mu need not be unique.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

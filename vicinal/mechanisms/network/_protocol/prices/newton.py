@@ -25,8 +25,6 @@ D is bounded below. Since d_i < x_i* <= H_i, restricting y does not change the m
 coefficients do not matter.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from abc import ABC, abstractmethod

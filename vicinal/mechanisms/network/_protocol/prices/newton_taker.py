@@ -5,8 +5,6 @@ its value at the floor (0 in unicast). Members of a link know each other's route
 off-diagonal Hessian entries. All agents learn the sums, but individual quotes stay within the link.
 """
 
-from __future__ import annotations
-
 import math
 from abc import abstractmethod
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Let the members of a link that run in one process share a computation that each of them would repeat."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from weakref import WeakValueDictionary

@@ -1,7 +1,5 @@
 """Select the agent class for a given mechanism and price rule."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Plot the proportional mechanism's equilibrium welfare, relative to the optimum, from recorded runs."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any

@@ -5,8 +5,6 @@ lowest value at which they still buy, and all suppliers are identical. Such a ma
 p and the amount s per supplier. The curves are chosen to make these the equilibrium.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

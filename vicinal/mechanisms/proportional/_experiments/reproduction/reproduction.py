@@ -1,7 +1,5 @@
 """Reproduce the results of Kuleshov and Vetta from recorded runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import asdict

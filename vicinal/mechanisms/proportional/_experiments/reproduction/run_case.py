@@ -1,7 +1,5 @@
 """Run one of the markets that test the published claims, and summarise its result."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

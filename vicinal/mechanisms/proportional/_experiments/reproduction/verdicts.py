@@ -1,7 +1,5 @@
 """Compare the published claims with the results of the runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Vectorised bidders. See ``vicinal.mechanisms.trading._protocol.bidder``."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np

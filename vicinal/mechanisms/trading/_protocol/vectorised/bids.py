@@ -1,7 +1,5 @@
 """Vectorised bid formulas. See ``vicinal.mechanisms.trading._protocol.bids``."""
 
-from __future__ import annotations
-
 import math
 from itertools import repeat
 from typing import TYPE_CHECKING

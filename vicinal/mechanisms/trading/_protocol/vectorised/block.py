@@ -1,7 +1,5 @@
 """The vectorised trading post protocol. See ``vicinal.mechanisms.trading._protocol.agent``."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import replace

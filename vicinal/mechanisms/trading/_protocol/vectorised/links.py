@@ -1,7 +1,5 @@
 """Vectorised links and price rules. The modules ``link`` and ``price_rules`` have the ordinary ones."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import numpy as np

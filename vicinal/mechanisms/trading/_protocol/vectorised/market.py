@@ -2,8 +2,6 @@
 converts the arrays to and from messages for agents outside the group.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
