@@ -1,7 +1,7 @@
 """The one-class mechanisms of the games in ``random_games``. Each is played by two neighbours."""
 
 import math
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, TypedDict
 
 from annotated_types import Interval
 
@@ -13,7 +13,6 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol import Heard, Routes, Say
 
-T = TypeVar("T")
 # The price in a market without supply.
 DEMAND = 100.0
 BUDGET = 10.0
@@ -21,7 +20,7 @@ BUDGET = 10.0
 RESERVE = 0.5
 
 
-class Duel(DirectMechanism[T]):
+class Duel[T](DirectMechanism[T]):
     """Two agents exchange their reports, and each works out its own outcome."""
 
     claims = Claims()
@@ -39,7 +38,7 @@ class Duel(DirectMechanism[T]):
         raise NotImplementedError
 
 
-class TableGame(Duel[T]):
+class TableGame[T](Duel[T]):
     """An agent gets ``tables[agent][own action][other's action]``."""
 
     ACTIONS: ClassVar[list[Any]]

@@ -1,12 +1,10 @@
 """Compare agents by their ids, or by their nodes, which may mix numbers, text and tuples."""
 
 from collections.abc import Collection
-from typing import Any, TypeVar
-
-_Item = TypeVar("_Item", bound=Any)
+from typing import Any
 
 
-def sort_nodes(nodes: Collection[_Item]) -> list[_Item]:
+def sort_nodes[Item: Any](nodes: Collection[Item]) -> list[Item]:
     """Sort nodes, or tuples that hold nodes. Numbers come before text, and text before tuples."""
     try:
         return sorted(nodes)

@@ -6,7 +6,7 @@ the driver provides none, so that a round-based stopping rule can end an asynchr
 """
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node._user_code.node_order import sort_nodes
 from vicinal.node.protocol import Accepts, Heard, Say
@@ -15,12 +15,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Factory, Protocol
     from vicinal.node.protocol.agent_config import AgentId
 
-T = TypeVar("T")
 Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
 _KIND_PREFIX = "rounds("
 
 
-def newest(old: T, new: T) -> T:
+def newest[T](old: T, new: T) -> T:
     """Return the newer of two estimates. An asynchronous agent may produce several estimates during one round
     of the ``windows`` stopping rule, which uses only the latest.
     """

@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
@@ -28,8 +28,6 @@ from vicinal.topologies.faults import FaultsSection
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.topologies import LoadedScenario
-
-T = TypeVar("T")
 
 
 class ProcessNetwork(NetworkMembers):
@@ -55,7 +53,7 @@ class ProcessNetwork(NetworkMembers):
         self.progress[self._nodes[agent]] = report
         self._reported.set()
 
-    async def run_beside(
+    async def run_beside[T](
         self, run: Coroutine[object, object, T], during: Callable[[ProcessNetwork], Awaitable[None]]
     ) -> T:
         """Await ``run``, and call ``during`` once every agent has reported. An error in either ends both."""

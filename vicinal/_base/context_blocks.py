@@ -8,16 +8,14 @@ that were begun in it, and none ends twice.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # The variable of each open block, and its value before that block. The outermost comes first.
 _open_blocks: ContextVar[tuple[tuple[ContextVar[Any], object], ...]] = ContextVar("open_blocks", default=())
 
 
 @contextmanager
-def set_in_block(variable: ContextVar[T], value: T) -> Iterator[None]:
+def set_in_block[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     """Set a variable, which must have a default, until the ``with`` block or one around it ends."""
     outer = _open_blocks.get()
     block = (variable, variable.get())

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -11,13 +11,12 @@ from vicinal.interface._judging.convergence_rate import fit_convergence_rate, fi
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-_Float = TypeVar("_Float", np.float32, np.float64)
 
 # A thinned record keeps rounds that are this fraction of their number apart.
 _THINNED_SPACING = 0.02
 
 
-def fill_forward(values: NDArray[_Float]) -> NDArray[_Float]:
+def fill_forward[Float: (np.float32, np.float64)](values: NDArray[Float]) -> NDArray[Float]:
     """Replace each NaN by the previous value along the first axis. NaN remains before the first value.
 
     An array without NaN is returned itself.

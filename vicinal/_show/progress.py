@@ -7,7 +7,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from rich.table import Table
 from rich.text import Text
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from rich.console import Console
     from rich.live import Live
 
-T = TypeVar("T")
 
 STARTING = "starting"
 DISCOVERY = "discovery"
@@ -407,7 +406,7 @@ def _reporters_by_suspect(by_agent: Mapping[str, Mapping[str, object]]) -> dict[
     return named
 
 
-def _move_count(counter: Counter[T], before: T, after: T) -> None:
+def _move_count[T](counter: Counter[T], before: T, after: T) -> None:
     """Decrement the counter's key ``before`` and increment ``after``. Delete a key whose count reaches 0."""
     if before != after:
         counter[before] -= 1

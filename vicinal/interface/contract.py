@@ -6,14 +6,13 @@ arrays with one column per good (K) or feature (P). ``vicinal.mechanisms.game.pl
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-View = TypeVar("View")
 
 # The key for an agent's own messages in dicts that are otherwise keyed by neighbour id. It cannot collide
 # with an id, because ids are never empty.
@@ -35,7 +34,7 @@ class Outcome:
     tax: float
 
 
-class Contract(Protocol[View]):
+class Contract[View](Protocol):
     """One agent's local view of a mechanism's allocation and tax rules.
 
     The best response must depend on the neighbours' messages alone, so that ``view`` is computed once a round

@@ -5,7 +5,7 @@ import math
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, TypeVarTuple, cast
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface._agents.message_copies import copy_if_mutable, copy_received
 from vicinal.interface._agents.stored_protocols import current_protocol_path, stored_protocol_name
@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say
     from vicinal.topologies.model import Scenario
 
-T = TypeVar("T")
-_Parameters = TypeVarTuple("_Parameters")
 _ENTRY_POINT = "vicinal.interface.direct:run_agent"
 
 
@@ -66,12 +64,14 @@ class MisreportDeviations(DeviationModel):
         return float(mechanism.utility(game.private[agent]["value"], amounts) - payment)
 
 
-def _allow_other_parameter_names(method: Callable[[*_Parameters], T]) -> Callable[[*_Parameters], T]:
+def _allow_other_parameter_names[*Parameters, T](
+    method: Callable[[*Parameters], T],
+) -> Callable[[*Parameters], T]:
     """Tell type checkers that a method is called by position, so that overrides may rename its parameters."""
     return method
 
 
-class DirectMechanism(Mechanism, Generic[T]):
+class DirectMechanism[T](Mechanism):
     """A mechanism in which each agent runs one protocol on a private input of type ``T``.
 
     Implement ``protocol`` and ``utility``, and declare in ``claims`` what the mechanism guarantees. Without

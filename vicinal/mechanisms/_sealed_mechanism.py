@@ -4,7 +4,7 @@ runs the same user-defined code on those inputs.
 
 from collections import Counter
 from collections.abc import Callable, Generator, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
 from vicinal.interface.errors import invalid
@@ -17,10 +17,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.topologies.model import Scenario
 
-T = TypeVar("T")
 
-
-class SealedMechanism(DirectMechanism[T]):
+class SealedMechanism[T](DirectMechanism[T]):
     """A direct mechanism in which agents commit to values before revealing them. Each agent is given a
     secret for making these commitments.
     """

@@ -8,7 +8,7 @@ Arrays are never modified in place, because lockstep runs deliver them by refere
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -18,8 +18,6 @@ from vicinal.node.protocol import shapes
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Vector
-
-Message = TypeVar("Message")
 
 
 def array_validator(*shape: int) -> shapes.Shape:
@@ -31,7 +29,7 @@ def array_validator(*shape: int) -> shapes.Shape:
     )
 
 
-class Mixer(ABC, Generic[Message]):
+class Mixer[Message](ABC):
     """The base class for one agent's part in a distributed averaging iteration.
 
     Attributes:

@@ -13,7 +13,7 @@ import math
 import sys
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.node.protocol.numbers import Vector
 
-Estimate = TypeVar("Estimate", float, "Vector")
 
 # The smallest and the largest input of all agents. The tuple is empty unless ``needs_input_range``.
 InputRange = tuple[float, ...]
@@ -104,7 +103,7 @@ def find_last_chance(stopping: Mapping[str, Any], diameter: int) -> int:
     return int(stopping.get("max_rounds", sys.maxsize)) - 2 * diameter - 3
 
 
-def undo_centring(offset: Estimate, bounds: InputRange) -> Estimate:
+def undo_centring[Estimate: (float, "Vector")](offset: Estimate, bounds: InputRange) -> Estimate:
     """Undo ``centre_on_input_range``: add the midpoint of the input range, if there is one, back to an
     estimate.
     """

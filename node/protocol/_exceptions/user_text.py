@@ -1,13 +1,11 @@
 """Keep what the user's code has said apart from vicinal's words, in which nodes later replace ids."""
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from vicinal.node.protocol._exceptions.user_traceback import is_deliberate
 
 MAX_QUOTED_CHARS = 1000  # of an async agent's exception
 USER_TEXTS = "user_texts"  # their key in a process's report of a failure
-_Error = TypeVar("_Error", bound=BaseException)
 
 
 class UserText(str):
@@ -16,7 +14,7 @@ class UserText(str):
     __slots__ = ()
 
 
-def keep_user_texts(error: _Error, texts: Iterable[object]) -> _Error:
+def keep_user_texts[Error: BaseException](error: Error, texts: Iterable[object]) -> Error:
     """Note parts of an error's message that must stay as they are, where its causes do not show them."""
     vars(error)["_user_texts"] = [text for text in texts if isinstance(text, str) and text]
     return error

@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import ContextVar
-from typing import Generic, TypeVar
 
 from vicinal._caller.threads.caller import bind_to_caller
 from vicinal._caller.threads.deadline import (
@@ -25,8 +24,6 @@ from vicinal._caller.threads.deadline import (
 )
 from vicinal._caller.threads.stacks import find_running_step, interrupt_step
 from vicinal.errors import Interrupted
-
-T = TypeVar("T")
 
 # What must be saved if the current thread is left behind in a step.
 _savers: ContextVar[list[Callable[[], None]]] = ContextVar("savers")
@@ -49,7 +46,7 @@ def save_even_if_blocked(save: Callable[[], None]) -> Callable[[], None]:
     return save_once
 
 
-async def run_in_agent_thread(
+async def run_in_agent_thread[T](
     work: Callable[[], T], warn: Callable[[str], None], request_stop: Callable[[], None] = lambda: None
 ) -> T:
     """Call ``work`` in a thread of its own, and return its result.
@@ -84,7 +81,7 @@ async def run_in_agent_thread(
     return outcome.result()
 
 
-async def _wait_after_cancellation(
+async def _wait_after_cancellation[T](
     outcome: asyncio.Future[T], canary: asyncio.Task[object], deadline: StepDeadline
 ) -> None:
     """Wait for the thread. ``asyncio.run`` answers the first Ctrl-C by a cancellation, and shuts the loop
@@ -109,7 +106,7 @@ async def _wait_after_cancellation(
         await asyncio.wait({outcome})
 
 
-class _AgentThread(Generic[T]):
+class _AgentThread[T]:
     """A thread that can be interrupted, and for which the interpreter does not wait at exit.
 
     Attributes:

@@ -4,20 +4,18 @@ import asyncio
 import sys
 from collections.abc import Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from typing import TypeVar
 
 from vicinal._base.system.portability import allow_busy_wakeup_socket, hide_reset_tracebacks, is_posix
 from vicinal._caller.threads.caller import bind_to_caller, is_debugged_or_profiled
 from vicinal._caller.threads.deadline import GRACE_SECONDS, STEP_DEADLINE, StepDeadline
 
-T = TypeVar("T")
 # On Windows, an interrupt does not end a wait for a thread, so wake up this often.
 _INTERRUPT_POLL_SECONDS = 0.2
 # The time that a run gets to end after a second interrupt.
 _IMPATIENT_SECONDS = 2.0
 
 
-def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
+def run_blocking[T](coroutine: Coroutine[object, None, T]) -> T:
     """Run a coroutine and return its result. On an interrupt, cancel the coroutine and wait for its
     clean-up. A second interrupt also ends the step that an agent is computing.
     """
@@ -88,7 +86,7 @@ def _wait_interruptibly(running: Future[None]) -> None:
         wait([running], _INTERRUPT_POLL_SECONDS if polls else None)
 
 
-def _run_in_new_loop(coroutine: Coroutine[object, None, T]) -> T:
+def _run_in_new_loop[T](coroutine: Coroutine[object, None, T]) -> T:
     if sys.platform == "win32":
         # Jupyter selects the selector loop, which has no subprocesses and at most 512 sockets.
         with asyncio.Runner(loop_factory=asyncio.ProactorEventLoop) as runner:

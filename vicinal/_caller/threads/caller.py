@@ -5,16 +5,14 @@ import contextvars
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from vicinal._caller.threads.stacks import list_unfinished_imports
 from vicinal.node.protocol._exceptions.user_traceback import find_debugger_quit
 from vicinal.node.protocol.imports import BLOCKED_IMPORTS
 
-T = TypeVar("T")
 
-
-def bind_to_caller(work: Callable[[], T]) -> Callable[[], T]:
+def bind_to_caller[T](work: Callable[[], T]) -> Callable[[], T]:
     """Return a function for another thread, which calls ``work`` with this thread's context variables, and
     under its pdb and cProfile.
 

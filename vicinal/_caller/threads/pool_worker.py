@@ -11,7 +11,7 @@ from concurrent import futures
 from concurrent.futures.process import BrokenProcessPool
 from multiprocessing.connection import wait
 from multiprocessing.util import Finalize
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import spell_option
@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from ctypes import c_byte
     from multiprocessing.queues import Queue
 
-Item = TypeVar("Item")
-Outcome = TypeVar("Outcome")
 
 # The number of extra items queued per worker, so that no worker waits for its next item.
 QUEUED_PER_WORKER = 1
@@ -53,7 +51,7 @@ _stop: c_byte | None = None
 _report: Callable[..., None] = _ignore_progress
 
 
-def map_in_processes(
+def map_in_processes[Item, Outcome](
     work: Callable[[Item], Outcome],
     items: Iterable[Item],
     jobs: int,
@@ -111,7 +109,7 @@ def find_pool_obstacle() -> str | None:
     return None
 
 
-def _map_in_one_pool(
+def _map_in_one_pool[Item, Outcome](
     work: Callable[[Item], Outcome], remaining: Iterator[Item], jobs: int, on_progress: Callable[..., None]
 ) -> Generator[tuple[Item, Outcome], None, list[Item]]:
     """Yield outcomes until the items end or a worker is killed. Return the items that were lost."""

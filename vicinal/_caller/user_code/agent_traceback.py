@@ -7,7 +7,6 @@ import re
 from collections.abc import Callable, Mapping
 from traceback import walk_tb
 from types import TracebackType
-from typing import ParamSpec, TypeVar
 
 from vicinal._base.annotations import read_signature
 from vicinal.node._user_code.source_files import find_cell_label, is_user_file
@@ -18,9 +17,6 @@ from vicinal.node.protocol._exceptions.user_traceback import (
     shows_full_traceback,
 )
 
-_Arguments = ParamSpec("_Arguments")
-_Returned = TypeVar("_Returned")
-_Error = TypeVar("_Error", bound=BaseException)
 # A frame in a notebook's cell that is not followed by its source.
 _CELL_FRAME = re.compile(r'^  File "(cell [^"]+)", line (\d{1,9}), in .*\n(?!    )', re.MULTILINE)
 
@@ -32,11 +28,13 @@ class AgentTraceback(Exception):
         return f"in the agent's process\n{self.args[0]}"
 
 
-def with_short_traceback(function: Callable[_Arguments, _Returned]) -> Callable[_Arguments, _Returned]:
+def with_short_traceback[**Arguments, Returned](
+    function: Callable[Arguments, Returned],
+) -> Callable[Arguments, Returned]:
     """Let the errors that a public function explains show only the user's frames and the message."""
 
     @functools.wraps(function)
-    def call(*arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Returned:
+    def call(*arguments: Arguments.args, **keywords: Arguments.kwargs) -> Returned:
         try:
             return function(*arguments, **keywords)
         except Exception as error:
@@ -63,7 +61,7 @@ def keep_only_user_frames(interrupt: KeyboardInterrupt) -> None:
     interrupt.__traceback__ = kept
 
 
-def attach_traceback(failure: _Error, report: Mapping[str, object]) -> _Error:
+def attach_traceback[Error: BaseException](failure: Error, report: Mapping[str, object]) -> Error:
     """Make the traceback in an agent's report of a failure, if it has one, the cause of an exception."""
     if isinstance(text := report.get("traceback"), str) and text:
         failure.__cause__ = AgentTraceback(_CELL_FRAME.sub(_add_source_line, text))

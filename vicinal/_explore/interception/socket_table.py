@@ -5,7 +5,7 @@ import functools
 import itertools
 import socket
 import weakref
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from vicinal._explore.interception.addresses import Resolver
 from vicinal._explore.interception.sockets import DatagramSocket, SimulatedSocket, StreamSocket
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from vicinal._explore.interception.socket_loop import SocketLoop
     from vicinal.node._async.port import Port
 
-_Socket = TypeVar("_Socket", bound=SimulatedSocket)
 _FIRST_DESCRIPTOR = 1 << 30  # above those of real files
 _EPHEMERAL_PORTS = range(32_768, 49_152)  # `UdpStack` uses those above
 _NON_BLOCKING = getattr(socket, "SOCK_NONBLOCK", 0)  # only Linux has flags in a socket's type
@@ -74,7 +73,7 @@ class SocketTable:
             sock.settimeout(RUNNING.thread.program.process.socket_timeout)
         return sock
 
-    def open_socket(self, kind: type[_Socket]) -> _Socket:
+    def open_socket[Socket: SimulatedSocket](self, kind: type[Socket]) -> Socket:
         """Return a new socket of this class."""
         self.was_used = True
         self.collector.take_over()

@@ -7,15 +7,13 @@ the epoch.
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal.errors import RunFailed
 from vicinal.interface._run_data.component import Component
 
 if TYPE_CHECKING:
     Reports = Mapping[str, Mapping[str, Any]]
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -230,7 +228,7 @@ def _build_component(members: list[str], reports: Reports, *, free: bool) -> Com
     )
 
 
-def require_common_value(what: str, values: Mapping[str, T]) -> T:
+def require_common_value[T](what: str, values: Mapping[str, T]) -> T:
     """Return the value that all agents report, or raise ``RunFailed`` unless they agree exactly."""
     first = next(iter(values.values()))
     if any(value != first for value in values.values()):

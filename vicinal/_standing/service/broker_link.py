@@ -5,7 +5,7 @@ import contextlib
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
 from vicinal.errors import UserError
@@ -18,7 +18,6 @@ from vicinal.node._process.connection import (
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address, OnMessage
 
-T = TypeVar("T")
 
 # Seconds before a refused subscription, or a login that was refused twice, is tried again.
 _RETRY_SECONDS = 2.0
@@ -28,7 +27,7 @@ _SECOND_LOGIN_SECONDS = 0.5
 _SILENCE_SECONDS = 5.0
 
 
-async def try_login_twice(use_broker: Callable[[], Awaitable[T]]) -> T:
+async def try_login_twice[T](use_broker: Callable[[], Awaitable[T]]) -> T:
     """Await a function that logs in to the broker, and repeat it once if the login is refused.
 
     One refusal does not show a wrong login: NATS refuses every client that is logging in while it reloads,

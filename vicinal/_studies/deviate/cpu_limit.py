@@ -4,9 +4,7 @@ import ctypes
 import threading
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
-T = TypeVar("T")
 _POLL_SECONDS = 0.1
 
 
@@ -28,7 +26,7 @@ class CpuLimit:
         self._caller = 0
         self._deadline: float | None = None
 
-    def call(self, function: Callable[[], T], seconds: float) -> T:
+    def call[T](self, function: Callable[[], T], seconds: float) -> T:
         """Return ``function()``, or raise ``CutOff`` inside it once the process has computed for so long."""
         try:
             self._start_watching(seconds)

@@ -1,7 +1,6 @@
 """Game-theoretic helpers for the reference mechanisms: messages, payoffs, derivatives and distances."""
 
 import math
-from typing import TypeVar
 
 import numpy as np
 
@@ -10,10 +9,9 @@ from tests.mechanisms.goods.reference.literal_table import Table
 from tests.mechanisms.goods.reference.model import Array
 
 Literal = Table | Summary
-P = TypeVar("P", bound=tuple[Array, ...])
 
 
-def message(mechanism: Literal, m: P, i: int) -> Array:
+def message[P: tuple[Array, ...]](mechanism: Literal, m: P, i: int) -> Array:
     """Extract agent i's message from ``m``, which holds all agents' messages.
 
     The result has one column per good, and its rows are in the order of ``mechanism.said_by(i)``.
@@ -21,7 +19,7 @@ def message(mechanism: Literal, m: P, i: int) -> Array:
     return np.array([m[part][row] for part, row in mechanism.said_by(i)])
 
 
-def with_message(mechanism: Literal, m: P, i: int, rows: Array) -> P:
+def with_message[P: tuple[Array, ...]](mechanism: Literal, m: P, i: int, rows: Array) -> P:
     """Return a copy of the profile with agent i's message replaced."""
     result = tuple(part.copy() for part in m)
     for (part, row), values in zip(mechanism.said_by(i), rows, strict=True):

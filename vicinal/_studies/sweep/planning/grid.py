@@ -6,7 +6,7 @@ import json
 import math
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling
 from vicinal._caller.request.ways import explain_grid_key
@@ -36,7 +36,6 @@ SEED_TEST_COMBINATIONS = (
 # These arguments of ``run`` may begin a key of the grid. Each stands for the key of that name in [mechanism].
 _ARGUMENT_KEYS = (AGENT_KEY, "rules", "links")
 
-T = TypeVar("T")
 Grid = dict[str, tuple[str, ...]]  # maps each swept scenario key to its values, as text
 
 
@@ -286,7 +285,7 @@ def require_few_runs(lengths: Sequence[int]) -> None:
         raise UserError(f"{count:,} runs; expected {MAX_CELLS:,} at most")
 
 
-def list_values(values: Iterable[T]) -> list[T]:
+def list_values[T](values: Iterable[T]) -> list[T]:
     """Return the seeds or a key's values as a list, but refuse too many before they fill the memory."""
     if isinstance(values, range):
         require_few_runs([-((values.start - values.stop) // values.step)])  # `len` may overflow

@@ -15,7 +15,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from concurrent import futures
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal._base.build import build_id
 from vicinal._base.spelling import spell_option
@@ -33,8 +33,6 @@ if TYPE_CHECKING:
     from vicinal._studies.sweep.workers.request import RunRequest
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies._user_code.bundle import UserCodeBundle
-
-T = TypeVar("T")
 
 
 class WorkerConnection:
@@ -93,7 +91,7 @@ class WorkerConnection:
         if started and not self.is_closed:  # otherwise the processes end by themselves
             await self._scheduler.cancel_tasks(self._sweep, started, tasks.stop_sweep_tasks)
 
-    def _schedule(self, work: Coroutine[Any, Any, T]) -> futures.Future[T]:
+    def _schedule[T](self, work: Coroutine[Any, Any, T]) -> futures.Future[T]:
         return asyncio.run_coroutine_threadsafe(work, self._loop)
 
     async def _list_checked_workers(self) -> dict[str, int]:

@@ -4,7 +4,7 @@ certificate: a bound on what it could have gained by deviating.
 
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.node.consensus.spanning_tree import ConvergecastResult, tree_sum
 from vicinal.node.protocol.errors import ComponentTooSmall
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.agent_config import AgentConfig
 
-Known = TypeVar("Known")  # the data that agents exchange before the first bid
 # The packed spanning tree, the exchanged data and the state of the bidding.
-ApexSnapshot = tuple[tuple[Any, ...], Known, "AggregationSnapshot | None"]
+# ``Known`` is the data that agents exchange before the first bid.
+type ApexSnapshot[Known] = tuple[tuple[Any, ...], Known, AggregationSnapshot | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class ApexResult:
     tax: float = 0.0
 
 
-class ApexSteps(Protocol[Known]):
+class ApexSteps[Known](Protocol):
     """The steps of the APEX protocol that differ between mechanisms. An agent creates a new instance each
     time it starts or restarts.
     """
@@ -80,7 +80,7 @@ class ApexSteps(Protocol[Known]):
         """Compute the agent's result from ``summed``, the aggregated bids of every round."""
 
 
-def run_apex_agent(
+def run_apex_agent[Known](
     decision: ApexSteps[Known], resume: ApexSnapshot[Known] | None
 ) -> Generator[Say, Heard, ApexResult]:
     """Run one agent's APEX protocol: build a spanning tree, then let ``decision`` set up, bid and compute the

@@ -2,21 +2,19 @@
 
 import functools
 from collections.abc import Callable
-from typing import TypeVar, TypeVarTuple
-
-_Arguments = TypeVarTuple("_Arguments")
-_Result = TypeVar("_Result")
 
 
-def reuse_last_result(function: Callable[[*_Arguments], _Result]) -> Callable[[*_Arguments], _Result]:
+def reuse_last_result[*Arguments, Result](
+    function: Callable[[*Arguments], Result],
+) -> Callable[[*Arguments], Result]:
     """Return the previous result again while the arguments stay equal. They must not be modified.
 
     Unlike ``functools.lru_cache`` this does not hash them, so passing the same large object costs nothing.
     """
-    last: tuple[object, _Result] | None = None
+    last: tuple[object, Result] | None = None
 
     @functools.wraps(function)
-    def call(*arguments: *_Arguments) -> _Result:
+    def call(*arguments: *Arguments) -> Result:
         nonlocal last
         cached = last
         if cached is None or cached[0] != arguments:

@@ -5,7 +5,7 @@ import statistics
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -16,7 +16,6 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
-T = TypeVar("T")
 OPTIMISER_TOLERANCE = 1e-9
 
 
@@ -51,7 +50,7 @@ def describe_odd_length(inputs: Mapping[str, object]) -> str:
     )
 
 
-def utility_normalisation(problem: ApexProblem[T], private: T) -> tuple[float, float]:
+def utility_normalisation[T](problem: ApexProblem[T], private: T) -> tuple[float, float]:
     """Return the offset and multiplier that map an agent's utility range to [0, 1]. The multiplier is 0 if
     the utility is constant.
     """
@@ -61,7 +60,7 @@ def utility_normalisation(problem: ApexProblem[T], private: T) -> tuple[float, f
     return low, 1.0 / (high - low) if high > low else 0.0
 
 
-class OptimiserMenu(Generic[T]):
+class OptimiserMenu[T]:
     """The outcomes that an agent can buy in each round, and their prices.
 
     Args:

@@ -3,17 +3,15 @@
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike
 
     from vicinal.node.protocol.numbers import Vector
 
-T = TypeVar("T")
 
-
-class ApexProblem(Generic[T]):
+class ApexProblem[T]:
     """The methods that define outcomes and utilities. An outcome is an array of a fixed shape."""
 
     def optimise(self, objective: ApexObjective[T]) -> ArrayLike:
@@ -68,7 +66,7 @@ class ApexProblem(Generic[T]):
 
 
 @dataclass(frozen=True, eq=False)
-class ApexObjective(Generic[T]):
+class ApexObjective[T]:
     """The objective that the optimiser maximises in one round. It is ``ApexProblem.principal`` plus
     ``ApexProblem.round_regulariser`` plus the sum of the agents' utilities, each weighted by the agent's bid.
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_got, invalid
 from vicinal.mechanisms.convex._series.series_layout import SeriesFile, drop_footer
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.convex._series.series_options import SeriesOptions
 
 
-_T = TypeVar("_T")
-
-
 @dataclass
 class SeriesSources:
     """The tables of one scenario's series, and whatever was derived from them.
@@ -42,11 +39,11 @@ class SeriesSources:
     notes: list[str]
     _results: dict[Hashable, Any] = field(default_factory=dict)
 
-    def once(self, identity: Hashable, compute: Callable[[], _T]) -> _T:
+    def once[T](self, identity: Hashable, compute: Callable[[], T]) -> T:
         """Return the result of ``compute``, which is called only for the first use of this identity."""
         if identity not in self._results:
             self._results[identity] = compute()
-        result: _T = self._results[identity]
+        result: T = self._results[identity]
         return result
 
     def load_table(self, key: str, options: SeriesOptions) -> SeriesTable:

@@ -4,19 +4,16 @@ The linear mechanism uses this to flood quotes within groups while it computes s
 """
 
 from collections.abc import Generator
-from typing import Any, TypeVar
+from typing import Any
 
 from vicinal.mechanisms.network._protocol.agent.quote_flood import is_empty_body
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.protocol import pair_validator
 
-_First = TypeVar("_First")
-_Second = TypeVar("_Second")
 
-
-def run_in_same_rounds(
-    one: Generator[Say, Heard, _First], other: Generator[Say, Heard, _Second], kind: str
-) -> Generator[Say, Heard, tuple[_First, _Second]]:
+def run_in_same_rounds[First, Second](
+    one: Generator[Say, Heard, First], other: Generator[Say, Heard, Second], kind: str
+) -> Generator[Say, Heard, tuple[First, Second]]:
     """Run two communication protocols (exchanges) in the same rounds, and return both results.
 
     Each direct message is a pair with one element per exchange, or None where an exchange sends nothing. The

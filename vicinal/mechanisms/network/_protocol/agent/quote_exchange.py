@@ -4,7 +4,7 @@ how many rounds such an exchange needs.
 
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from vicinal.errors import VicinalError
 from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
@@ -32,7 +32,6 @@ ABSENT_AGENT_CODE = 2.0
 # number of members.
 _MAX_FLOODED_MEMBERS = 32
 
-_Result = TypeVar("_Result")
 # An ``ExchangePlan`` in a snapshot: its reach, the agent's position in the tree of each link, and its height.
 PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
 
@@ -255,9 +254,9 @@ def _channels_needing_tables(problem: LocalProblem) -> tuple[str, ...]:
     return tuple(name for name in contract.channels if name not in contract.summed)
 
 
-def run_remaining_rounds(
-    exchanging: Generator[Say, Heard, _Result], heard: Heard
-) -> Generator[Say, Heard, _Result]:
+def run_remaining_rounds[Result](
+    exchanging: Generator[Say, Heard, Result], heard: Heard
+) -> Generator[Say, Heard, Result]:
     """Run the remaining rounds of a protocol and return its result. The caller has already run the first
     round, and ``heard`` holds the messages received in it.
     """
@@ -265,5 +264,5 @@ def run_remaining_rounds(
         try:
             say = exchanging.send(heard)
         except StopIteration as stop:
-            return cast("_Result", stop.value)
+            return cast("Result", stop.value)
         heard = yield say

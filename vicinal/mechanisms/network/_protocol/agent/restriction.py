@@ -7,7 +7,6 @@ dropped if that user's other links already keep it below the capacity. The contr
 
 import math
 from collections.abc import Collection, Mapping
-from typing import TypeVar
 
 from vicinal.mechanisms.network._protocol.agent.quote_flood import numbers_per_link
 from vicinal.mechanisms.network._protocol.schema import (
@@ -18,10 +17,6 @@ from vicinal.mechanisms.network._protocol.schema import (
     NetworkRules,
     RelayedLink,
 )
-
-_Value = TypeVar("_Value")
-_Routed = TypeVar("_Routed", LinkParameters, ConstraintParameters, GroupParameters)
-_Constraint = TypeVar("_Constraint", LinkParameters, ConstraintParameters)
 
 
 def restrict_private_input(
@@ -83,11 +78,13 @@ def _present_ids(ids: Collection[str], present: Collection[str]) -> list[str]:
     return [i for i in ids if i in present]
 
 
-def _present_entries(values: Mapping[str, _Value], present: Collection[str]) -> dict[str, _Value]:
+def _present_entries[Value](values: Mapping[str, Value], present: Collection[str]) -> dict[str, Value]:
     return {i: value for i, value in values.items() if i in present}
 
 
-def _restrict_routes(parameters: _Routed, present: Collection[str]) -> _Routed:
+def _restrict_routes[Routed: (LinkParameters, ConstraintParameters, GroupParameters)](
+    parameters: Routed, present: Collection[str]
+) -> Routed:
     if "routes" in parameters:
         return {**parameters, "routes": _present_entries(parameters["routes"], present)}
     return parameters.copy()
@@ -147,13 +144,13 @@ def _constraint_participants(
     return kept, {*users, *(i for members in kept.values() for i in members)}
 
 
-def _drop_redundant_links(
+def _drop_redundant_links[Constraint: (LinkParameters, ConstraintParameters)](
     agent: str,
     rules: NetworkRules,
-    links: Mapping[str, _Constraint],
+    links: Mapping[str, Constraint],
     ceiling: float | None,
-    original_links: Mapping[str, _Constraint],
-) -> dict[str, _Constraint]:
+    original_links: Mapping[str, Constraint],
+) -> dict[str, Constraint]:
     """Drop redundant links. A link is redundant if this agent is its only remaining user, and the agent's
     other constraints already keep the link from being overloaded.
 

@@ -30,7 +30,7 @@ import sys
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 from vicinal.mechanisms.network._protocol.prices.active_set import minimise_quadratic_dual
 from vicinal.node.protocol.shapes import FLAG, REAL, TEXT, many, row
@@ -94,11 +94,7 @@ class LinkReport(Protocol):
         """Return the fields as plain values for a message."""
 
 
-T = TypeVar("T", bound=LinkReport)
-Prices = TypeVar("Prices")
-
-
-class NewtonIteration(ABC, Generic[T, Prices]):
+class NewtonIteration[T: LinkReport, Prices](ABC):
     """Newton's method for link prices, which rejects steps that lower the dual function too little. Every
     agent runs its own copy and gets bit-identical prices.
 

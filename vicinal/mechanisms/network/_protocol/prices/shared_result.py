@@ -1,16 +1,14 @@
 """Let the members of a link that run in one process share a computation that each of them would repeat."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 
-_Result = TypeVar("_Result")
 
-
-class SharedResult(Generic[_Result]):
+class SharedResult[Result]:
     """The latest result of a computation, with its inputs.
 
     One result is enough, because the members of a link work on the same round. A member that has other
@@ -18,9 +16,9 @@ class SharedResult(Generic[_Result]):
     """
 
     def __init__(self) -> None:
-        self._latest: tuple[object, _Result] | None = None
+        self._latest: tuple[object, Result] | None = None
 
-    def reuse_or_compute(self, inputs: object, compute: Callable[[], _Result]) -> _Result:
+    def reuse_or_compute(self, inputs: object, compute: Callable[[], Result]) -> Result:
         """Return the latest result if it had equal inputs, and otherwise that of ``compute``.
 
         ``inputs`` must hold all that ``compute`` reads, apart from the link's parameters. Neither the inputs
