@@ -42,6 +42,67 @@ def test_whole_days_and_headings_show_whether_times_are_starts(text):
     assert read(text, HOUR)[0] == DAY[72:76]
 
 
+def whole_day(first, step="1h", **zone):
+    """Return a file whose values count its rows from 1, in hundredths."""
+    times = pd.date_range(first, periods=pd.Timedelta("24h") // pd.Timedelta(step), freq=step, **zone)
+    return "time,{}\n" + "".join(f"{time},{k / 100}\n" for k, time in enumerate(times, 1))
+
+
+@pytest.mark.parametrize("heading", ["EUR/kWh", "kW"])
+@pytest.mark.parametrize(
+    ("text", "zone", "values"),
+    [
+        (whole_day("2027-01-05 00:00", tz="UTC"), "Europe/Berlin", [0.18]),
+        (whole_day("2027-01-05 00:00", tz="Europe/Berlin"), "Europe/Helsinki", [0.18]),
+        (whole_day("2027-01-04 23:00", tz="UTC"), "Europe/Berlin", [0.19]),
+        (whole_day("2027-01-05 01:00").replace("06 00:00", "05 24:00"), "Europe/Berlin", [0.19]),
+        (whole_day("2027-01-05 00:30", "30min", tz="Australia/Brisbane"), "Australia/Darwin", [0.38, 0.39]),
+        (whole_day("2027-01-05 00:00", "30min", tz="Australia/Darwin"), "Australia/Brisbane", [0.36, 0.37]),
+    ],
+    ids=["UTC day", "Berlin's day", "local day", "24:00", "Brisbane's ends", "Darwin's starts"],
+)
+def test_whole_days_are_told_by_the_clocks_of_the_file_first(text, zone, values, heading):
+    plan = HOUR | {"timezone": zone}
+    assert read(text.format(heading), plan, price=heading != "kW")[0] == values
+
+
+@pytest.mark.parametrize("heading", ["EUR/kWh", "kW"])
+@pytest.mark.parametrize(
+    "text", [whole_day("2027-01-05 01:00"), whole_day("2027-01-04 23:00", tz="UTC")], ids=["written", "local"]
+)
+def test_the_hours_from_one_to_midnight_need_stamps(text, heading):
+    text = text.format(heading)
+    plan = HOUR | {"timezone": "Europe/Helsinki"}
+    price = heading != "kW"
+    assert open_keys(text, plan, price=price) == {"stamps": ["start", "end"]}
+    assert read(text, plan, price=price, stamps="start")[0] == [0.18]
+    assert read(text, plan, price=price, stamps="end")[0] == [0.19]
+
+
+def test_a_limit_in_the_hours_from_one_to_midnight_needs_stamps():
+    Path("limit.csv").write_text(whole_day("2027-01-05 01:00").format("kW"))
+    with pytest.raises(ScenarioError, match='stamps = "start" or "end"'):
+        load(limits={"grid": {"upper": {"file": "limit.csv"}}}, **HOUR)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "start,end,kWh\n2027-01-05 18:00:01,2027-01-05 18:30,1\n2027-01-05 18:30:01,2027-01-05 19:00,2\n",
+        "start,kWh\n2027-01-05 17:30:04,9\n2027-01-05 17:59:58,1\n2027-01-05 18:30:02,2\n",
+        "end,kWh\n2027-01-05 18:29:59,1\n2027-01-05 18:59:59,2\n",
+    ],
+    ids=["late starts", "jitter", "early ends"],
+)
+def test_times_within_seconds_of_whole_minutes_are_those_minutes(text):
+    assert read(text, HOUR)[0] == [2, 4]
+
+
+def test_rows_that_last_for_seconds_keep_their_times():
+    text = "start,kW\n2027-01-05 18:00:00,1\n2027-01-05 18:00:02,3\n2027-01-05 18:00:04,2\n"
+    assert read(text, {})[0] == [1, 3, 2]
+
+
 def test_a_part_of_a_day_needs_stamps():
     text = quarters("time,kW", [9, 1, 2, 3, 4, 9], "2027-01-05 17:45")
     assert open_keys(text, HOUR) == {"stamps": ["start", "end"]}
