@@ -33,7 +33,6 @@ def greet(config):
 @pytest.fixture
 def warnings_of(tmp_path, monkeypatch):
     monkeypatch.setattr(build_context, "pack_installed_vicinal", lambda: ("vicinal.whl", b""))
-    monkeypatch.setenv("VICINAL_PYTHON_IMAGE", "mine")
     (tmp_path / "imports_yaml.py").write_text(MODULE)
     (tmp_path / "ring.toml").write_text(SCENARIO)
 
@@ -96,32 +95,32 @@ def test_installing_a_package_cures_the_failed_import(tmp_path, monkeypatch):
     assert import_object("imports_late:greet") == 1
 
 
-def test_a_python_without_wheels_is_not_recommended(tmp_path, monkeypatch):
-    monkeypatch.delenv("VICINAL_PYTHON_IMAGE", raising=False)
-    monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, 15, 0)))
-    warnings = []
-    context = build_context.BuildContext({"Dockerfile": b"ARG VICINAL_PYTHON_IMAGE=python:3.12"})
-    assert context.with_running_python(tmp_path, warnings.append).base_image is None
-    assert "must also run on 3.12" in warnings[0]
-    assert "python:3.15" not in warnings[0]
-
-
 @pytest.mark.extended("takes over a second")
-@pytest.mark.parametrize(("minor", "image"), [(12, None), (14, "python:3.14-slim")])
+@pytest.mark.parametrize(
+    ("minor", "image"), [(14, r"python:3\.14\.\d+-.*@sha256:.*"), (15, "python:3.15-slim")]
+)
 def test_the_images_get_this_python_unless_the_user_chooses(warnings_of, tmp_path, monkeypatch, minor, image):
-    monkeypatch.delenv("VICINAL_PYTHON_IMAGE")
     monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, minor, 0)))
-    env = tmp_path / "project/.env"
+    project = tmp_path / "project"
 
     def generate():
-        assert "Python" not in " ".join(warnings_of(with_dockerfile=True))
-        (tag,) = set(re.findall(r"vicinal-agent:\S+", (tmp_path / "project/compose.yaml").read_text()))
-        return read_variable(env, "VICINAL_PYTHON_IMAGE"), tag
+        warnings = " ".join(warnings_of(with_dockerfile=True))
+        (tag,) = set(re.findall(r"vicinal-agent:\S+", (project / "compose.yaml").read_text()))
+        (base,) = re.findall(
+            "ARG VICINAL_PYTHON_IMAGE=(.*)", (project / "build-context/Dockerfile").read_text()
+        )
+        return base, tag, "Python" in warnings
 
-    written, first_tag = generate()
-    assert written == image
-    assert generate() == (image, first_tag)
-    env.write_text("VICINAL_PYTHON_IMAGE=mine:1\n")
-    kept, tag = generate()
-    assert kept == "mine:1"
+    first_base, first_tag, has_warned = generate()
+    assert re.fullmatch(image, first_base)
+    assert not has_warned
+
+    (project / ".env").write_text("VICINAL_PYTHON_IMAGE=mine:1\n")
+    base, tag, _ = generate()
+    assert base == read_variable(project / ".env", "VICINAL_PYTHON_IMAGE") == "mine:1"
     assert tag != first_tag, "Compose builds only the images that are missing"
+
+    (project / ".env").write_text("MINE=1\nVICINAL_PYTHON_IMAGE=python:3.11-slim\n")
+    assert generate() == (first_base, first_tag, True)
+    assert read_variable(project / ".env", "VICINAL_PYTHON_IMAGE") is None
+    assert read_variable(project / ".env", "MINE") == "1"

@@ -101,11 +101,10 @@ def test_each_copy_of_a_project_draws_its_token_when_it_starts_and_keeps_it_for_
 
 
 @pytest.mark.extended("packs a wheel")
-def test_a_clone_without_the_env_file_has_the_same_base_image(tmp_path, monkeypatch):
-    monkeypatch.delenv("VICINAL_PYTHON_IMAGE", raising=False)
-    (tmp_path / ".env").write_text("VICINAL_PYTHON_IMAGE=python:3.13\n")
+def test_a_clone_without_the_env_file_has_the_same_base_image(tmp_path):
+    (tmp_path / ".env").write_text("VICINAL_PYTHON_IMAGE=python:3.15\n")
     assert generate(tmp_path, "--with-dockerfile") == 0
-    assert "\nARG VICINAL_PYTHON_IMAGE=python:3.13\n" in (tmp_path / "build-context/Dockerfile").read_text()
+    assert "\nARG VICINAL_PYTHON_IMAGE=python:3.15\n" in (tmp_path / "build-context/Dockerfile").read_text()
 
 
 def test_the_seed_and_overrides_reach_the_run(project):

@@ -193,9 +193,6 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     assert listed <= {Requirement(text).name for text in known}
 
 
-@pytest.mark.skipif(
-    sys.version_info >= (3, 15), reason="the image needs lap, which has no wheel for this Python"
-)
 def test_image_pins_satisfy_the_project_and_cover_all_dependencies():
     lines = (ROOT / "docker" / "constraints.txt").read_text().splitlines()
     pinned = {canonicalize_name(r.name): r for line in lines if line[:1] != "#" for r in [Requirement(line)]}
@@ -231,7 +228,7 @@ def test_the_dockerfile_has_no_findings():
 
 def test_the_images_are_pinned_and_do_not_run_as_root():
     text = (ROOT / "docker" / "Dockerfile").read_text()
-    assert "ARG VICINAL_PYTHON_IMAGE=python:3.12" in text
+    assert f"ARG VICINAL_PYTHON_IMAGE=python:{(ROOT / '.python-version').read_text().strip()}." in text
     bases = [line.split()[1] for line in text.splitlines() if line.startswith("FROM ")]
     assert set(bases) == {"${PYTHON}", "base", "agent-environment"}
     assert "@sha256:" in text.partition("ARG VICINAL_PYTHON_IMAGE=")[2].splitlines()[0]

@@ -90,11 +90,6 @@ def list_files(folder: Path) -> set[str]:
     return {path.as_posix() for path in paths if not {"__pycache__", ".DS_Store"} & set(path.parts)}
 
 
-def sets_variable(path: Path, name: str) -> bool:
-    """Return whether a file such as ``.env`` exists and assigns a variable."""
-    return read_variable(path, name) is not None
-
-
 def read_variable(path: Path, name: str) -> str | None:
     """Return a variable's last value in a file such as ``.env``, without quotes or a comment, or None."""
     content = path.read_bytes() if os.path.isfile(path) and os.access(path, os.R_OK) else b""

@@ -4,12 +4,11 @@ Docker sends the whole folder to its engine. It is therefore separate from the p
 """
 
 import hashlib
-import os
 import re
 import shutil
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from importlib.metadata import version
 from pathlib import Path
@@ -20,31 +19,30 @@ from vicinal._deploy.project_writer import (
     is_generated_file,
     list_files,
     read_variable,
-    sets_variable,
 )
 
 CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"
 _SHIPPED_FILES = (DOCKERFILE, "constraints.txt", "requirements-agent.txt")
 _BASE_VARIABLE = "VICINAL_PYTHON_IMAGE"
-# The Dockerfile installs only wheels, and the pinned contourpy has none for a later Python.
-_NEWEST_PYTHON = (3, 14)
+# An official image whose Python is older than 3.14, in which vicinal cannot be installed.
+_TOO_OLD_BASE = re.compile(r"python:3\.(\d|1[0-3])\b")
 _GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal*.whl")
 
 
 @dataclass(frozen=True, slots=True)
 class BuildContext:
-    """The files from which the images are built, by name, and the image that replaces their pinned base."""
+    """The files from which the images are built, by name."""
 
     files: Mapping[str, bytes]
-    base_image: str | None = None
 
     @classmethod
-    def collect(cls, requirements: str) -> BuildContext:
-        """Return the context for the installed vicinal and the user's requirements."""
+    def collect(cls, requirements: str, project: Path) -> BuildContext:
+        """Return the context for this Python, the installed vicinal and the user's requirements."""
         # Read them as text, because Git may have given them Windows' line ends.
         shipped = Path(__file__).with_name("image")
         files = {name: (shipped / name).read_text("utf-8").encode() for name in _SHIPPED_FILES}
+        files[DOCKERFILE] = _set_base_image(files[DOCKERFILE].decode(), project).encode()
         wheel_name, wheel = pack_installed_vicinal()
         files[wheel_name] = wheel
         files["vicinal-version.txt"] = f"vicinal=={version('vicinal')}\n".encode()
@@ -53,45 +51,34 @@ class BuildContext:
 
     @property
     def digest(self) -> str:
-        """A short hash of the files and the base image, for the images' tag.
+        """A short hash of the files, for the images' tag.
 
         Compose builds only images that are missing, so other code or packages need another tag.
         """
         digests = (hashlib.sha256(content).digest() for _, content in sorted(self.files.items()))
-        return hashlib.sha256(b"".join(digests) + (self.base_image or "").encode()).hexdigest()[:12]
+        return hashlib.sha256(b"".join(digests)).hexdigest()[:12]
 
-    def list_missing_variables(self, project: Path) -> dict[str, str]:
-        """Return the variables to add to the project's ``.env``."""
-        if self.base_image is None or sets_variable(project / ".env", _BASE_VARIABLE):
-            return {}
-        return {_BASE_VARIABLE: self.base_image}
 
-    def with_base_in_dockerfile(self) -> BuildContext:
-        """Return the context whose Dockerfile names the base image, because a clone lacks ``.env``."""
-        if self.base_image is None:
-            return self
-        line = f"ARG {_BASE_VARIABLE}={self.base_image}"
-        dockerfile = re.sub(f"ARG {_BASE_VARIABLE}=.*", lambda _: line, self.files[DOCKERFILE].decode())
-        return replace(self, files={**self.files, DOCKERFILE: dockerfile.encode()})
+def _set_base_image(dockerfile: str, project: Path) -> str:
+    """Return the Dockerfile with the base image that the project's ``.env`` chooses, or else with an image of
+    this version of Python. The Dockerfile names it because a clone of the project lacks ``.env``.
+    """
+    chosen = read_variable(project / ".env", _BASE_VARIABLE)
+    if not chosen or _TOO_OLD_BASE.match(chosen):
+        running = "python:{}.{}".format(*sys.version_info)
+        if f"ARG {_BASE_VARIABLE}={running}." in dockerfile:  # which is pinned by its digest
+            return dockerfile
+        chosen = f"{running}-slim"
+    return re.sub(f"ARG {_BASE_VARIABLE}=.*", lambda _: f"ARG {_BASE_VARIABLE}={chosen}", dockerfile)
 
-    def with_running_python(self, project: Path, warn: Callable[[str], None]) -> BuildContext:
-        """Return the context whose images have this version of Python, unless the user has chosen their base.
-        Warn if they cannot have it.
-        """
-        if os.environ.get(_BASE_VARIABLE):
-            return self
-        if chosen := read_variable(project / ".env", _BASE_VARIABLE):
-            return replace(self, base_image=chosen)
-        dockerfile = self.files[DOCKERFILE].decode()
-        (in_images,) = re.findall(rf"ARG {_BASE_VARIABLE}=python:(\d+\.\d+)", dockerfile)
-        running = "{}.{}".format(*sys.version_info)
-        if sys.version_info[:2] > _NEWEST_PYTHON:
-            warn(
-                f"the images will have Python {in_images}, but this is {running}, for which their pinned "
-                f"packages lack wheels; your code must also run on {in_images}"
-            )
-            return self
-        return self if in_images == running else replace(self, base_image=f"python:{running}-slim")
+
+def drop_too_old_base(project: Path, warn: Callable[[str], None]) -> dict[str, None]:
+    """Return the variables to remove from ``.env``: a base image that no build can use."""
+    chosen = read_variable(project / ".env", _BASE_VARIABLE)
+    if not chosen or not _TOO_OLD_BASE.match(chosen):
+        return {}
+    warn(f"{project / '.env'}: removed {_BASE_VARIABLE}={chosen}, because vicinal needs a newer Python")
+    return {_BASE_VARIABLE: None}
 
 
 def refuse_foreign_context(project: Path, context: BuildContext | None) -> None:

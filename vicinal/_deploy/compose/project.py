@@ -144,7 +144,7 @@ def write_project(
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
     owner = current_owner() if current_owner()[0] else (NON_ROOT_UID, NON_ROOT_UID)
-    public_files = _collect_public_files(wishes, plan, context, text, user=f"{owner[0]}:{owner[1]}", run=run)
+    public_files = _collect_public_files(wishes, plan, text, warn, user=f"{owner[0]}:{owner[1]}", run=run)
     try:
         public_files.refuse_foreign_files(out)
         refuse_foreign_secrets(out, "compose")
@@ -178,8 +178,6 @@ def write_self_contained_project(
     plan = replace(_validate_and_plan(loaded, options, warn), restarts_by_hand=True)
     context = _collect_build_context(options, warn)
     _check_imports(loaded, options, context, warn)
-    if context is not None:
-        context = context.with_base_in_dockerfile()
     if plan.guest or (plan.harm and plan.harm.broker):
         refused = choose_spelling(
             command="--guest or broker-kill faults; leave those out, or give the command a scenario's file, "
@@ -201,7 +199,7 @@ def write_self_contained_project(
         _build_document(plan, options, context), plan, NON_ROOT_UID
     )
     text = dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name))
-    public_files = _collect_public_files(options, plan, context, text, user=None, run=None)
+    public_files = _collect_public_files(options, plan, text, warn, user=None, run=None)
     try:
         public_files.refuse_foreign_files(out)
         _refuse_foreign_folders(out)
@@ -324,7 +322,7 @@ def _collect_build_context(options: ComposeOptions, warn: Warn) -> BuildContext 
         option = "--with-dockerfile" if options.with_dockerfile else "--requirements"
         raise UserError(f"--build {options.checkout}: {option} builds from the installed vicinal; omit one")
     requirements = "" if options.requirements is None else read_requirements(options.requirements, warn)
-    return BuildContext.collect(requirements).with_running_python(options.out, warn)
+    return BuildContext.collect(requirements, options.out)
 
 
 def _check_imports(
@@ -361,8 +359,8 @@ def generate_all_secrets(
 def _collect_public_files(
     options: ComposeOptions,
     plan: DeploymentPlan,
-    context: BuildContext | None,
     compose_text: str,
+    warn: Warn,
     *,
     user: str | None,
     run: str | None,
@@ -373,8 +371,7 @@ def _collect_public_files(
         user, run: the containers' ``uid:gid`` and the run's id, or None if the project chooses them itself.
     """
     variables = user_settings.choose_variables(options.out, user, run, options.broker_image)
-    if context is not None:
-        variables.update(context.list_missing_variables(options.out))
+    variables.update(build_context.drop_too_old_base(options.out, warn))
     ignored = ["/.env", "/runs/", "/secrets/"]
     if run is None:  # the user's modules are in the project
         ignored.append("__pycache__/")

@@ -2,7 +2,7 @@
 #   agent     runs agents: an MQTT client, numerical libraries and the packages of requirements.txt
 #   recorder  also records and evaluates a run
 
-ARG VICINAL_PYTHON_IMAGE=python:3.12.12-slim-bookworm@sha256:593bd06efe90efa80dc4eee3948be7c0fde4134606dd40d8dd8dbcade98e669c
+ARG VICINAL_PYTHON_IMAGE=python:3.14.8-slim-bookworm@sha256:c8137f4c460908c8763f281c8f22c431eb5c538514ba9553fc3a89c06b7cfb88
 
 FROM ${VICINAL_PYTHON_IMAGE} AS agent-dependencies
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_PYTHON=/opt/vicinal/bin/python
@@ -36,7 +36,7 @@ ENV PATH=/opt/vicinal/bin:$PATH \
     OPENBLAS_NUM_THREADS=1 \
     MKL_NUM_THREADS=1
 # The official image has no bytecode for the standard library, so every agent would compile what it imports.
-RUN python -m compileall -q -x '/(site-packages|tests?|idlelib|lib2to3|tkinter|turtledemo)/' \
+RUN python -m compileall -q -x '/(site-packages|tests?|idlelib|tkinter|turtledemo)/' \
     "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 # A named volume inherits the mode of /var/lib/vicinal, so agents can store their state there under any user id.
 RUN groupadd --gid 10001 vicinal \
