@@ -11,7 +11,9 @@ from typing import Any
 
 def read_signature(function: Callable[..., object], *, follow_wrapped: bool = True) -> inspect.Signature:
     """Return a callable's signature, with its hints as text."""
-    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.STRING)
+    return inspect.Signature.from_callable(
+        function, follow_wrapped=follow_wrapped, annotation_format=Format.STRING
+    )
 
 
 def read_hints(definition: Callable[..., object]) -> dict[str, Any]:

@@ -62,17 +62,17 @@ def test_the_first_of_all_optimal_assignments_and_what_each_place_costs(drawn):
 
 
 @pytest.mark.parametrize("high", [1, 3, 10**9])
-def test_the_results_are_the_same_without_the_compiled_solver(high, monkeypatch):
+def test_the_results_are_the_same_with_the_search_over_columns(high, monkeypatch):
     rng = np.random.default_rng(high)
     problems = []
     for columns in (1, 2, 3, 5, 8, 20):
-        for places in (np.ones(columns, np.int64), rng.integers(1, 4, columns)):
+        for places in (np.full(columns, 2), rng.integers(2, 4, columns)):
             weights = rng.integers(-high, high, (places.sum(), columns), endpoint=True)
             allowed = rng.random(weights.shape) < 0.6
             allowed[np.arange(places.sum()), np.arange(columns).repeat(places)] = True
             problems += [(weights, None, places), (weights, allowed, places, rng.integers(0, high, columns))]
     compiled = [solve_assignment(*problem) for problem in problems]
-    monkeypatch.setattr(optimal_assignment, "_has_compiled_solver", lambda: False)
+    monkeypatch.setattr(optimal_assignment, "_FEW_ROWS", 0)
     for problem, expected in zip(problems, compiled, strict=True):
         assignment = solve_assignment(*problem)
         assert np.array_equal(assignment.column, expected.column)

@@ -6,7 +6,6 @@ several rows, so the work grows with the items and not with their places.
 """
 
 import functools
-import importlib.util
 import operator
 from dataclasses import dataclass
 from itertools import pairwise
@@ -68,7 +67,7 @@ def solve_assignment(
         # Give forbidden pairs a weight so low that no optimal assignment uses one.
         weights = np.where(allowed, weights, int(weights.min()) - int(np.ptp(weights, axis=1).sum()) - 1)
     places = np.ones(m, np.int64) if places is None else places
-    if (n <= _FEW_ROWS or n < 2 * m) and _has_compiled_solver():
+    if n <= _FEW_ROWS or n < 2 * m:
         import lap  # imported lazily because voting does not need it
 
         # The solver treats 1e6 as infinite. Scale the weights down by a power of two, which is exact.
@@ -97,12 +96,6 @@ def solve_assignment(
     if int(free.sum()) > n:
         column = _first_optimal_assignment(column, free)
     return Assignment(column, assigned_weights + back, (paths.min(axis=1) - paths.min(axis=0)) // 2)
-
-
-@functools.cache
-def _has_compiled_solver() -> bool:
-    """Return whether ``lap`` is installed. It changes no result, and is missing where it has no wheel."""
-    return importlib.util.find_spec("lap") is not None
 
 
 def _fill_places(weights: IntegerArray, places: IntegerArray, column: IntegerArray) -> IntegerArray:
