@@ -5,6 +5,7 @@ Every run lasts 8 s. The `eventually` conditions assume that faults cease by 4.8
 """
 
 # The protocols stay exactly as they were measured.
+# ruff: noqa: B905, E501, SIM102, SIM105
 
 import asyncio
 
