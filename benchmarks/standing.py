@@ -107,7 +107,7 @@ class Network:
         words = ["network", "broker", "network"]
         if name != BROKER:
             words = ["agent", "network/network.toml", f"--credentials=network/logins/{name}.login"]
-            words += [f"--input={name}.toml", f"--state={name}"]
+            words += [f"--input={name}.toml", f"--state={name}", "--trust-operator"]
         self.processes[name] = process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "vicinal", *words),
             cwd=self.root,

@@ -29,6 +29,12 @@ pytestmark = [needs_clients, pytest.mark.broker, pytest.mark.processes, pytest.m
 OWNERS = ["anna", "ben", "cleo", "dev"]
 
 
+def find_free_ports(count):
+    with contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [server.getsockname()[1] for server in servers]
+
+
 class Reader:
     """Types the commands of the guides, and waits where their text says to."""
 
@@ -36,8 +42,8 @@ class Reader:
         self.stack, self.monkeypatch = stack, monkeypatch
         self.agents, self.agent_commands, self.keys, self.printed = {}, {}, {}, {}
         interval = min(8, 2 + os.getloadavg()[0] // os.cpu_count())  # a busy machine needs longer
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        port, *home_ports = find_free_ports(2 + len(OWNERS))
+        self.home_ports = dict(zip([*OWNERS, "eve"], home_ports, strict=True))
         self.replacements = {
             "8883": str(port),
             "interval = 900, guard = 30": f"interval = {interval}, guard = {0.9 * interval}",
@@ -57,7 +63,11 @@ class Reader:
                 for command in block.commands():
                     per_owner = re.search(r"\bben/", command)
                     for owner in owners if per_owner else ["ben"]:
-                        await self.type(self.fill(command).replace("ben", owner))
+                        await self.type(self.fill_home_port(self.fill(command).replace("ben", owner)))
+
+    def fill_home_port(self, command):
+        owner = re.search(rf"\b({'|'.join(self.home_ports)})/", command)
+        return re.sub(r"\b188[45]\b", lambda _: str(self.home_ports[owner[1]]), command)
 
     def fill(self, text):
         for printed, used in self.replacements.items():
@@ -67,10 +77,10 @@ class Reader:
 
     async def type(self, command):
         match words := shlex.split(command):
-            case ["vicinal", "network", "broker", *_]:
+            case ["vicinal", "network", "broker" | "home-broker", *_]:
                 await (await self.start(command)).log.until("serving")
-            case ["vicinal", "agent", *_, state]:
-                name = state.rstrip("/")
+            case ["vicinal", "agent", *_]:
+                name = words[words.index("--state") + 1].rstrip("/")
                 self.agent_commands[name] = command
                 self.agents[name] = await self.start(command, json.loads)
                 if len(self.agents) >= len(OWNERS):
@@ -80,7 +90,7 @@ class Reader:
                 await page.feed.until("http://")
             case ["mosquitto_pub", *_]:
                 owner = words[words.index("-t") + 1].split("/")[1]
-                login = tomllib.loads(Path(f"garage/logins/{owner}.owner.login").read_text())
+                login = tomllib.loads(Path(f"{owner}/home.login").read_text())
                 words = [{"USER": login["user"], "PASSWORD": login["password"]}.get(w, w) for w in words]
                 assert await (await start_process(self.stack, *words)).wait() == 0
                 if owner == OWNERS[-1]:

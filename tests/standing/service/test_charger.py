@@ -67,6 +67,11 @@ async def test_the_guide_connects_a_charger_and_plugging_in_makes_a_request(make
     await garage.serve()
     for member in "ac":
         await garage.join(member, input={"device": "vehicle", "power": 11, "energy": 0})
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        home_port = str(free.getsockname()[1])
+    agent = agent.replace(":1884 ", f":{home_port} ")
+    home = "vicinal", "network", "home-broker", "--state=b", f"--port={home_port}"
+    await (await garage.start(sys.executable, "-m", *home)).log.until("serving")
     b = await garage.start(sys.executable, "-m", *agent.replace("\\\n", "").split(), parse=json.loads)
     await b.log.until("waiting for a charger")
     async with charger.connected(port, password=(garage.folder / "charger.password").read_text().strip()):

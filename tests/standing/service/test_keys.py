@@ -128,4 +128,4 @@ async def test_a_running_network_switches_to_keys_over_a_real_broker(make_garage
     await a.feed.until(lambda _: a._service.member.config.keys)
     a.set_input(sigma=4, tag="encrypted")
     await a.feed.until(confirmed(members=3, limit=3, price=1, tag="encrypted"))
-    assert "without a home broker" in caplog.text
+    assert "topics have left the operator's broker" in caplog.text

@@ -138,7 +138,7 @@ def test_the_log_returns_after_a_full_disk(tmp_path, monkeypatch):
 
 @pytest.mark.extended("starts another program")
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd")
-@pytest.mark.parametrize("role", ["agent", "broker"])
+@pytest.mark.parametrize("role", ["agent", "broker", "home-broker"])
 def test_systemd_accepts_the_units(role, tmp_path):
     text = (DOCS / f"examples/systemd/vicinal-{role}@.service").read_text()
     unit = tmp_path / f"vicinal-{role}@b.service"

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._cli.exit_handling import EXIT_OK, await_until_signal
 from vicinal._cli.standing.service_streams import retry_standard_streams
-from vicinal.errors import Interrupted
+from vicinal.errors import Interrupted, UserError
 
 if TYPE_CHECKING:
     import argparse
@@ -22,12 +22,15 @@ DESCRIPTION = """\
 Run one member of a standing network until Ctrl-C or SIGTERM, which end it with
 exit code 0. Print each decision as a line of JSON, and problems on standard
 error. The network file is reloaded when it changes. SIGHUP also reloads the
-login and input files."""
+login and input files.
+
+In a network with keys, the agent needs --home-broker or --trust-operator.
+`vicinal network home-broker` runs a home broker."""
 EXAMPLES = """examples:
-  vicinal agent network.toml --credentials b.login --input b.toml --state b/
   vicinal agent network.toml --credentials b.login --input b.toml --state b/ \\
-      --device --home-broker mqtt://127.0.0.1:1884 --home-credentials home.login
+      --home-broker mqtt://127.0.0.1:1884 --home-credentials b/home.login
   vicinal agent network.toml --credentials b.login --input b.toml --state b/ \\
+      --home-broker mqtt://127.0.0.1:1884 --home-credentials b/home.login \\
       --ocpp 192.168.1.20:9000 --ocpp-password charger.password --phases 3
 """
 _log = logging.getLogger("vicinal.agent")
@@ -48,6 +51,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--home-broker", metavar="URL", help="use this broker for the owner's topics")
     add("--home-credentials", type=Path, metavar="FILE", help="a login file for the home broker")
     add("--home-ca", type=Path, metavar="FILE", help="the certificate authority of the home broker")
+    add(
+        "--trust-operator",
+        action="store_true",
+        help="keep the owner's topics on the network's broker, whose operator can read and forge them",
+    )
     add("--quiet", action="store_true", help="do not print decisions")
     add = parser.add_argument_group("a charger over OCPP 1.6J (experimental)").add_argument
     add("--ocpp", metavar="HOST:PORT", help="wait for the charger on this address of this machine")
@@ -86,10 +94,25 @@ async def _reload_on_request(agent: StandingAgent, reload: asyncio.Event) -> Non
         agent.reload()
 
 
+def _require_broker_for_owner(arguments: argparse.Namespace) -> None:
+    """Raise ``UserError`` if the agent would lack the owner's topics, its only way to get a request."""
+    from vicinal._standing.files.network import load_network
+    from vicinal._standing.service.home_broker import advise_home_broker
+
+    if arguments.home_broker is not None or arguments.trust_operator:
+        return
+    if load_network(arguments.network).config.keys is not None:
+        raise UserError(
+            f"{arguments.network} has keys, so your requests and schedules stay off the operator's broker. "
+            f"{advise_home_broker(arguments.state)}"
+        )
+
+
 async def _run_agent(arguments: argparse.Namespace, reload: asyncio.Event) -> None:
     from vicinal._standing.service.api import join
     from vicinal._standing.service.owner_messages import decision_to_json
 
+    _require_broker_for_owner(arguments)
     joining = join(
         arguments.network,
         credentials=arguments.credentials,
@@ -99,6 +122,7 @@ async def _run_agent(arguments: argparse.Namespace, reload: asyncio.Event) -> No
         home_broker=arguments.home_broker,
         home_credentials=arguments.home_credentials,
         home_ca=arguments.home_ca,
+        trust_operator=arguments.trust_operator,
         ocpp=arguments.ocpp,
         ocpp_password=arguments.ocpp_password,
         ocpp_autostart=arguments.ocpp_autostart,

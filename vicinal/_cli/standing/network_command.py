@@ -23,6 +23,7 @@ EXAMPLES = """examples:
   vicinal network key --state a/                   # an owner draws a key
   vicinal network set-keys garage/ a=KEY b=KEY     # agents need all keys
   vicinal network broker garage/
+  vicinal network home-broker --state a/           # an owner's own broker
   vicinal network add garage/ f --neighbours a c
   vicinal network share garage/ a=0 f=8            # move a fallback share
   vicinal network remove garage/ a
@@ -38,7 +39,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     def action(name: str, summary: str) -> argparse.ArgumentParser:
         subparser = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.")
-        if name not in ("init", "key", "digest"):
+        if name not in ("init", "key", "home-broker", "digest"):
             subparser.add_argument("folder", type=Path, metavar="DIR", help="the folder made by network init")
         return subparser
 
@@ -105,6 +106,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     ).add_argument
     add("--state", type=Path, metavar="DIR", required=True, help="the agent's state folder")
 
+    add = action(
+        "home-broker", "run an owner's own broker, for requests, schedules and decisions"
+    ).add_argument
+    add("--state", type=Path, metavar="DIR", required=True, help="the agent's state folder, for home.login")
+    add("--port", type=int, help="the port to listen on (default: 1884)")
+    add(
+        "--listen",
+        metavar="ADDRESS",
+        default="127.0.0.1",
+        help="the interface to listen on, without TLS (default: 127.0.0.1)",
+    )
+
     set_keys = action("set-keys", "put members' public keys into the network file, which encrypts all links")
     set_keys.add_argument("keys", nargs="+", metavar="NAME=KEY", help="the output of network key")
     for subparser in (admit, remove, update, set_keys):
@@ -123,6 +136,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     """Run one action of ``vicinal network``."""
+    if arguments.action == "home-broker":
+        return _serve_home_broker(arguments)
     require_posix("vicinal network", reason="it relies on the owners of files and on SIGHUP")
     from vicinal._standing.operator import broker_supervisor, create_folder, membership_changes, renewal
 
@@ -169,6 +184,15 @@ def main(arguments: argparse.Namespace) -> int:
         _print(renewal.renew_certificate(arguments.folder, *files, prepare=arguments.prepare))
     else:
         _print(membership_changes.apply_change(arguments))
+    return EXIT_OK
+
+
+def _serve_home_broker(arguments: argparse.Namespace) -> int:
+    from vicinal._standing.service.home_broker import DEFAULT_HOME_PORT, serve_home_broker
+
+    port = DEFAULT_HOME_PORT if arguments.port is None else arguments.port
+    with contextlib.suppress(Interrupted), retry_standard_streams():
+        asyncio.run(await_until_signal(serve_home_broker(arguments.state, arguments.listen, port, _note)))
     return EXIT_OK
 
 

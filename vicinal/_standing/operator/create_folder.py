@@ -25,6 +25,7 @@ from vicinal._standing.operator.network_folder import (
     validate_edited_network,
 )
 from vicinal._standing.service.addresses import network_broker_address
+from vicinal._standing.service.home_broker import format_home_command, format_home_options
 from vicinal.broker import access, tls
 from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.errors import UserError
@@ -84,8 +85,6 @@ def create_network_folder(
         for name in ("broker", "logins"):
             shutil.rmtree(out / name, ignore_errors=True)
         raise
-    first = next(iter(network.config.neighbours))
-    command = ["vicinal", "agent", str(folder.file), "--credentials", str(folder.login_files(first)[0])]
     public = f"{folder.file}, {out / CA_FILE}" if CA_FILE in files else folder.file
     lines = [
         (
@@ -95,7 +94,7 @@ def create_network_folder(
         f"Give each owner {public} and only their own two files from {out / 'logins'}.",
         *([describe_awaited_keys(folder)] if folder.network.awaits_keys else []),
         f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",
-        f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/",
+        *_describe_first_agent(folder),
         *describe_keys(folder.network.config),
         *(f"note: {text}" for text in describe_masked_exposure(network.spec, network.graph)),
     ]
@@ -103,6 +102,17 @@ def create_network_folder(
         lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")
     lines += [f"warning: {notice}" for notice in network.adapter.list_price_cap_notices()]
     return lines + suggest_turns(network.config)
+
+
+def _describe_first_agent(folder: NetworkFolder) -> list[str]:
+    """Return the commands with which the first member starts."""
+    first = next(iter(folder.network.config.neighbours))
+    command = ["vicinal", "agent", str(folder.file), "--credentials", str(folder.login_files(first)[0])]
+    start = f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/"
+    if folder.network.config.keys is None and not folder.network.awaits_keys:
+        return [start]
+    state = Path(first)
+    return [f"An owner's broker: {format_home_command(state)}", f"{start} {format_home_options(state)}"]
 
 
 def authority_name(network: str) -> str:

@@ -20,6 +20,7 @@ from vicinal._standing.service.addresses import network_broker_address
 from vicinal._standing.service.broker_link import BrokerLink
 from vicinal._standing.service.credentials import read_login
 from vicinal._standing.service.devices import AttachedDevices
+from vicinal._standing.service.home_broker import advise_home_broker
 from vicinal._standing.service.key_file import load_member_key
 from vicinal._standing.service.owner_topics import OwnerTopics
 from vicinal._standing.service.state_folder import DEVICE_FILE, WriterThread, file_version
@@ -76,6 +77,11 @@ class OwnerSettings:
     state: Path
     charger: ChargerSettings | None = None
     files: OwnerFiles = OwnerFiles()
+    trusts_operator: bool = False
+
+    def shares_topics_in(self, network: NetworkFile) -> bool:
+        """Return whether the owner's topics are on the network's broker, where the operator controls them."""
+        return self.home is None and (self.trusts_operator or network.config.keys is None)
 
 
 class AgentService:
@@ -97,6 +103,7 @@ class AgentService:
         on_decision: Callable[[Decision], None],
     ) -> None:
         key = load_member_key(network, settings.member, settings.state)
+        self._shares_topics = settings.shares_topics_in(network)
         self._loop = asyncio.get_running_loop()
         self.problems: dict[str, str] = {}
         self.stopped: asyncio.Future[BaseException | None] = self._loop.create_future()
@@ -120,8 +127,9 @@ class AgentService:
             on_found=self._attach_found_device,
             over_ocpp=settings.charger is not None,
         )
+        owner_link = self._links[-1] if settings.home or self._shares_topics else None
         self._owner = OwnerTopics(
-            self._topics, self._links[-1], self.set_input, self._devices.receive_acknowledgement
+            self._topics, owner_link, self.set_input, self._devices.receive_acknowledgement
         )
         self.member: Member = Member(
             network.config,
@@ -222,7 +230,10 @@ class AgentService:
         network_link = BrokerLink(
             client,
             replace(network_broker_address(self._network), user=login.user, password=login.password),
-            lambda: [*self.member.subscriptions(), *(() if home else self._owner.subscriptions)],
+            lambda: [
+                *self.member.subscriptions(),
+                *(self._owner.subscriptions if self._shares_topics else ()),
+            ],
             partial(self._run_member_handler, self._route_message),
             partial(self._run_member_handler, self._resend_after_reconnect),
             partial(self._set_problem, "broker"),
@@ -245,18 +256,37 @@ class AgentService:
 
     def _route_message(self, topic: str, payload: bytes) -> None:
         """Route a message from the network's broker."""
-        if self._settings.home is None and topic in self._owner.subscriptions:
-            self._owner.deliver(topic, payload)
-        else:
+        if topic not in self._owner.subscriptions:
             self.member.deliver(topic, payload)
+        elif self._shares_topics:
+            self._owner.deliver(topic, payload)
 
     def _resend_after_reconnect(self) -> None:
         """Send what may have been lost while the network's broker was unreachable."""
-        if self._settings.home is None:
+        if self._shares_topics:
             self._owner.publish_all()
+        elif self._network.config.keys is not None:
+            self._clear_shared_topics()
         if self._fallback_report:
             self._links[0].publish(self._topics.fallback, self._fallback_report, retain=True)
         self.member.reconnected()
+
+    def _clear_shared_topics(self) -> None:
+        """Delete what the network's broker has retained from a time when it carried the owner's topics."""
+        for topic in self._topics.to_owner:
+            self._links[0].publish(topic, b"", retain=True)
+
+    def _stop_sharing_topics(self) -> None:
+        """Take the owner's topics off the broker of a network that has just got keys."""
+        self._shares_topics = False
+        self._owner.disconnect()
+        self._clear_shared_topics()
+        _log.warning(
+            "%s: the network now has keys, so the owner's topics have left the operator's broker. If you use "
+            "them, restart the agent. %s",
+            self._settings.member,
+            advise_home_broker(self._settings.state),
+        )
 
     def _run_member_handler(self, action: Callable[..., object], *arguments: object) -> None:
         """Run an event handler that changes the member's state. Then reschedule the timer, since the
@@ -396,6 +426,8 @@ class AgentService:
         mechanism = new.pool(name, self._mechanism) if name in new.config.neighbours else None
         self.member.reload(new.config, mechanism, load_member_key(new, name, self._settings.state))
         self._network = new
+        if self._shares_topics and not self._settings.shares_topics_in(new):
+            self._stop_sharing_topics()
         self._links[0].update_subscriptions(self.member.subscriptions())
         self._set_timer()
         _log.info("%s: loaded revision %d of %s", name, new.revision, new.path)
@@ -414,9 +446,3 @@ class AgentService:
             )
             return
         _log.info("%s: links are encrypted; every owner must see the digest %s", name, config.full_digest())
-        if self._settings.home is None:
-            _log.warning(
-                "%s: without a home broker, the network's broker can still read and forge this member's "
-                "inputs, schedules and decisions; use --home-broker (home_broker in vicinal.join)",
-                name,
-            )

@@ -10,15 +10,17 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.spelling import spell_option
 from vicinal._base.user_errors import as_user_error
 from vicinal._standing.charger.settings import read_charger_settings
 from vicinal._standing.files.network import load_network
 from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY
 from vicinal._standing.member.ledger import Ledger, LedgerError
-from vicinal._standing.service.addresses import StrPath, home_broker_address
+from vicinal._standing.service.addresses import StrPath, home_broker_address, network_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
 from vicinal._standing.service.credentials import read_login
-from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
+from vicinal._standing.service.home_broker import advise_home_broker
+from vicinal._standing.service.state_folder import DEVICE_FILE, LEDGER_FILE, file_version, lock_folder
 from vicinal.errors import RunFailed, UserError
 from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode, count_as_under_way, keep_given_code
 from vicinal.topologies import ScenarioError
@@ -130,6 +132,28 @@ def _absolute_path(source: object) -> Path | None:
     return Path(source).absolute() if isinstance(source, str | os.PathLike) else None
 
 
+def _check_owner_topics(network: NetworkFile, settings: OwnerSettings) -> None:
+    """Raise ``UserError`` if the owner's topics have two brokers, or none although a device needs them."""
+    home, trust = settings.home, spell_option("trust_operator", True)
+    if home is not None and settings.trusts_operator:
+        raise UserError(
+            f"{spell_option('home_broker')} and {trust} name two brokers for your topics; omit one"
+        )
+    if network.config.keys is None or settings.trusts_operator:
+        return
+    advice, device_file = advise_home_broker(settings.state), settings.state / DEVICE_FILE
+    if home is not None:
+        if str(home) == str(network_broker_address(network)):
+            raise UserError(f"the home broker {home} is the operator's. {advice}")
+    elif settings.device:
+        raise UserError(f"{network.path} has keys, so a device over MQTT needs a home broker. {advice}")
+    elif device_file.exists():
+        raise UserError(
+            f"{network.path} has keys, so the device that has answered over MQTT needs a home broker. "
+            f"{advice}. If that device is gone, delete {device_file}"
+        )
+
+
 def _log_stored_input(member: str, update: InputUpdate, *, has_charger: bool) -> None:
     """Name the keys that a message from before the restart still overrides. Their values are private."""
     if update.values and update.applies_at(time.time()):
@@ -153,6 +177,7 @@ async def join(
     home_broker: str | None = None,
     home_credentials: StrPath | None = None,
     home_ca: StrPath | None = None,
+    trust_operator: bool = False,
     ocpp: str | None = None,
     ocpp_password: StrPath | None = None,
     ocpp_autostart: bool = False,
@@ -175,8 +200,11 @@ async def join(
             longer than one interval is repeated. Use an ``async`` function for anything that blocks.
         device: whether to wait for a device on the MQTT topic ``schedule/ack`` even before its first answer.
         home_broker: the URL of a broker that carries the owner's topics instead of the network's broker.
+            In a network with keys, the agent has no such topics without this or ``trust_operator``.
         home_credentials: a login file for the home broker.
         home_ca: the PEM file of the authority that signed the home broker's certificate.
+        trust_operator: whether the owner's topics are on the network's broker even if the network has keys.
+            Its operator can then read and set your requests, and read and forge your schedules.
         ocpp: ``HOST:PORT`` on which to wait for a charger that speaks OCPP 1.6J. This is experimental.
         ocpp_password: a file that holds the password with which the charger logs in.
         ocpp_autostart: whether to start charging every car that is plugged in, without a card.
@@ -208,7 +236,9 @@ async def join(
     home = home_broker_address(home_broker, home_credentials, home_ca)
     files = OwnerFiles(*map(_absolute_path, (credentials, home_credentials, input)))
     charger = read_charger_settings(ocpp, ocpp_password, phases, volts, ocpp_autostart, Path(state))
-    settings = OwnerSettings(login.member, login, on_schedule, device, home, Path(state), charger, files)
+    settings = OwnerSettings(
+        login.member, login, on_schedule, device, home, Path(state), charger, files, trust_operator
+    )
     version = file_version(Path(network))
     async with contextlib.AsyncExitStack() as stack:
         with keep_given_code(), as_user_error(ScenarioError, LedgerError):
@@ -218,6 +248,7 @@ async def join(
                 raise UserError(f"{network}: has no [fallback], so there are no schedules for a device")
             if charger is None and USUAL_REQUEST_KEY in mechanism.check_input({}):
                 raise UserError(f"{USUAL_REQUEST_KEY} needs --ocpp, because only a charger reports a car")
+            _check_owner_topics(loaded, settings)
             stack.enter_context(lock_folder(Path(state), "another agent is using this state folder"))
             ledger = Ledger.open(Path(state) / LEDGER_FILE, loaded.config, login.member)
             stack.callback(ledger.close)

@@ -30,7 +30,7 @@ class OwnerTopics:
 
     Args:
         topics: the names of the topics.
-        connection: the connection to the broker that the owner uses.
+        connection: the connection to the broker that the owner uses, or None if no broker may carry them.
         set_input: applies an input, and raises ValueError if it is invalid.
         acknowledge: called with the payload of each acknowledgement.
     """
@@ -38,14 +38,15 @@ class OwnerTopics:
     def __init__(
         self,
         topics: MemberTopics,
-        connection: ReconnectingConnection,
+        connection: ReconnectingConnection | None,
         set_input: Callable[[Mapping[str, object]], object],
         acknowledge: Callable[[bytes], None],
     ) -> None:
         self._topics, self._connection = topics, connection
         self._set_input, self._acknowledge = set_input, acknowledge
         self.subscriptions = (*topics.from_owner, topics.availability)
-        connection.will = Will(topics.availability, OFFLINE)
+        if connection is not None:
+            connection.will = Will(topics.availability, OFFLINE)
         self._retained: dict[str, bytes] = {}
         self._inputs: deque[bytes] = deque(maxlen=_BACKLOG)
         self._input_arrived = asyncio.Event()
@@ -56,6 +57,12 @@ class OwnerTopics:
         # The first input after connecting may be a retained message that the agent has already applied.
         # ``input_may_repeat`` is true while that input is being passed to ``set_input``.
         self._awaits_first_input, self.input_may_repeat = True, False
+
+    def disconnect(self) -> None:
+        """Stop publishing for good. The connection itself stays open."""
+        if self._connection is not None:
+            self._connection.will = None
+        self._connection = None
 
     def deliver(self, topic: str, payload: bytes) -> None:
         """Handle a message on one of ``subscriptions``."""
@@ -68,7 +75,7 @@ class OwnerTopics:
         elif payload == OFFLINE and self._online:
             # The broker published the last will ("offline") of an earlier connection after the agent had
             # reconnected. Announce again that the agent is online.
-            self._connection.publish(self._topics.availability, ONLINE, retain=True)
+            self._publish(self._topics.availability, ONLINE, retain=True)
 
     async def process_inputs(self) -> None:
         """Apply the received inputs at a limited rate, until cancelled."""
@@ -87,9 +94,9 @@ class OwnerTopics:
     def publish_all(self) -> None:
         """Publish the whole state after connecting, since a restarted broker may have lost it."""
         for topic, payload in self._retained.items():
-            self._connection.publish(topic, payload, retain=True)
+            self._publish(topic, payload, retain=True)
         self._online = self._awaits_first_input = True
-        self._connection.publish(self._topics.availability, ONLINE, retain=True)
+        self._publish(self._topics.availability, ONLINE, retain=True)
 
     def make_input_replier(self) -> Callable[..., None]:
         """Return a function that publishes the reply to the owner's newest input. The function takes the
@@ -116,13 +123,13 @@ class OwnerTopics:
         """
         data = owner_messages.decision_to_json(decision)
         if decision.late:
-            self._connection.publish(self._topics.decision, owner_messages.encode_versioned_json(data))
+            self._publish(self._topics.decision, owner_messages.encode_versioned_json(data))
         else:
             self._publish_retained(self._topics.decision, data)
         if self._online:
             # Repeat the "online" message. On NATS, a client that subscribes while a retained message is being
             # stored never receives that message.
-            self._connection.publish(self._topics.availability, ONLINE, retain=True)
+            self._publish(self._topics.availability, ONLINE, retain=True)
 
     def publish_schedule(self, schedule: Schedule) -> None:
         """Publish a schedule of usage limits. From then on, also publish the current limit whenever it
@@ -143,7 +150,7 @@ class OwnerTopics:
             later = (limit for start, limit in self._schedule.steps if start > now)
             self._publish_limit(tuple(map(min, zip(self._schedule.limit_at(now), *later, strict=True))))
         self._online = False
-        self._connection.publish(self._topics.availability, OFFLINE, retain=True)
+        self._publish(self._topics.availability, OFFLINE, retain=True)
 
     def _track_current_limit(self, schedule: Schedule) -> None:
         """Publish the schedule's current limit, and set a timer for the next change of that limit."""
@@ -162,6 +169,10 @@ class OwnerTopics:
         ) != self._retained.get(self._topics.limit):
             self._publish_retained(self._topics.limit, value)
 
+    def _publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
+        if self._connection is not None:
+            self._connection.publish(topic, payload, retain=retain)
+
     def _publish_retained(self, topic: str, data: object) -> None:
         self._retained[topic] = payload = owner_messages.encode_versioned_json(data)
-        self._connection.publish(topic, payload, retain=True)
+        self._publish(topic, payload, retain=True)
