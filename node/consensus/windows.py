@@ -15,7 +15,7 @@ UNBOUNDED = (math.inf, -math.inf)
 
 
 def windows(
-    diameter: int, tolerance: float | Callable[[], float], resume: Snapshot | None = None
+    diameter: int, tolerance: float | Callable[[float], float], resume: Snapshot | None = None
 ) -> Generator[Say, Heard]:
     """Detect when all agents' estimates are within ``tolerance`` of each other. Use ``together`` to run this
     stopping rule alongside the averaging protocol.
@@ -35,7 +35,7 @@ def windows(
         diameter: an upper bound on the diameter D, the same at every agent. If agents may leave, it must also
             hold for the remaining graph; N - 1 always does.
         tolerance: >= 0, the same at every agent. A tolerance below rounding error is never met. A function
-            is called at the end of each window, and must return the same at every agent.
+            gets the largest estimate at the end of each window, and must be the same at every agent.
         resume: a snapshot, or None.
     Raises:
         ValueError: if the tolerance is negative or not finite.
@@ -59,14 +59,14 @@ def windows(
             pair = (max(pair[0], other[0]), min(pair[1], other[1])) if pair and other else None
         rounds_left -= 1
         if rounds_left == 0:
-            limit = tolerance() if callable(tolerance) else tolerance
-            stop = stop or (pair is not None and pair[0] - pair[1] <= limit)
+            if pair is not None and not stop:
+                stop = pair[0] - pair[1] <= (tolerance(pair[0]) if callable(tolerance) else tolerance)
             estimate_range = _as_range(heard.report)
             rounds_left, pair = length, None if estimate_range == UNBOUNDED else estimate_range
 
 
 def asynchronous_windows(
-    diameter: int, tolerance: float | Callable[[], float], resume: AsynchronousSnapshot | None = None
+    diameter: int, tolerance: float | Callable[[float], float], resume: AsynchronousSnapshot | None = None
 ) -> Generator[Say, Heard]:
     """Detect when asynchronous ratio consensus is within ``tolerance`` of the mean, despite mass in transit.
     Run this rule inside ``in_rounds`` with ``fold=widen``, in the same messages as ``ratio``.

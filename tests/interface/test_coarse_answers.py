@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.mechanisms.coarse import list_coarse_answers
+from tests.mechanisms.coarse import list_coarse_answers, stop_means_early
 from vicinal import averages
 from vicinal.interface._judging.coarse_answers import (
     Tolerance,
@@ -59,7 +59,8 @@ def test_a_metric_of_the_same_name_fails_nothing(metric):
 
 
 @pytest.mark.extended("stores a run, checks it and saves its page")
-def test_the_failure_reaches_a_run_its_directory_its_check_and_its_page(tmp_path):
+def test_the_failure_reaches_a_run_its_directory_its_check_and_its_page(tmp_path, monkeypatch):
+    stop_means_early(monkeypatch)
     result = vicinal.run(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "run", plot=False)
     stored = vicinal.open_run(tmp_path / "run")
     for each in (result, stored):
@@ -83,7 +84,8 @@ def test_a_coarse_run_that_an_earlier_version_has_passed_keeps_its_verdict_besid
 
 
 @pytest.mark.extended("runs and resumes a sweep")
-def test_a_coarse_answer_fails_a_sweep_also_when_it_resumes(tmp_path):
+def test_a_coarse_answer_fails_a_sweep_also_when_it_resumes(tmp_path, monkeypatch):
+    stop_means_early(monkeypatch)
     for _ in range(2):
         table = vicinal.sweep(nx.path_graph(3), "consensus", **BALANCES, out=tmp_path / "sweep")
         assert list(table["kept"]) == [False]
@@ -97,7 +99,8 @@ def test_a_run_that_fails_otherwise_does_not_blame_the_tolerance():
 
 
 @pytest.mark.extended("splits a network in virtual time")
-def test_each_component_is_held_against_its_own_mean(tmp_path):
+def test_each_component_is_held_against_its_own_mean(tmp_path, monkeypatch):
+    stop_means_early(monkeypatch)
     inputs = dict(enumerate([1e9, -4e8, -599_999_997.0, 5.0, 1e9, 2e9]))
     overrides = UNACCELERATED | {
         "recovery.on_down": "continue",

@@ -14,7 +14,7 @@ import pytest
 
 import vicinal
 from tests.mechanisms import test_market_scales as markets
-from tests.mechanisms.coarse import list_coarse_answers
+from tests.mechanisms.coarse import list_coarse_answers, stop_means_early
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_own_sizes import small_beside_large
 from tests.mechanisms.dynamic.test_own_conditions import revealing_rewards
@@ -140,7 +140,8 @@ def count_coarse_answers(result):
 
 @every_judge
 @pytest.mark.parametrize("name", JUDGES)
-def test_a_tolerance_at_or_below_the_default_accepts_nothing(name):
+def test_a_tolerance_at_or_below_the_default_accepts_nothing(name, monkeypatch):
+    stop_means_early(monkeypatch)
     judge = JUDGES[name]
     assert count_coarse_answers(judge.run(overrides={})) == (0 if judge.default_shrinks else 1)
     for tolerance in (1e-6, 9e-7):

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 import vicinal
-from tests.mechanisms.coarse import list_coarse_answers
+from tests.mechanisms.coarse import list_coarse_answers, stop_means_early
 from vicinal.node.consensus import trimmed
 from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
 from vicinal.runner._check.run_checks import verify_run_directory
@@ -117,14 +117,41 @@ def test_the_agents_go_on_until_a_mean_near_zero_is_accurate(problem):
     assert [np.ravel(x)[-1] for x in result.values.values()] == pytest.approx([0.01] * 5, abs=1e-3)
 
 
-def test_a_mean_that_is_tiny_beside_its_inputs_fails_with_a_setting_that_cures_it():
+@pytest.mark.parametrize("unit", [1e-6, 1.0])
+@pytest.mark.parametrize("mean", [2.0**-9, 0.0])
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {},
+        {"graph": nx.cycle_graph(5, nx.DiGraph)},
+        {"mechanism": PUSH_SUM},
+        {"mechanism": {"primitive": "flow"}, "overrides": {"stopping.rule": "windows"}},
+        pytest.param({"overrides": FREE}, marks=pytest.mark.extended("runs in virtual time")),
+    ],
+)
+def test_a_small_mean_of_large_inputs_has_three_digits_in_any_unit(settings, mean, unit):
+    watts = [2.4e6, -1.7e6, 9e5, -3.1e6, 1.5e6 + 5 * mean]
+    result = average([unit * x for x in watts], **settings)
+    assert result
+    assert list(result.values.values()) == pytest.approx([unit * mean] * 5, abs=unit * 2e-6, rel=0)
+
+
+def test_a_mean_of_zero_passes_if_the_rounds_suffice_for_the_tolerance():
+    vectors = [[x, 1.0 + x] for x in (-2.0, -1.0, 0.0, 1.0, 2.0)]
+    rounds = average(np.add(vectors, 5.0).tolist(), mechanism=PUSH_SUM).primitive_rounds
+    assert average(vectors, mechanism=PUSH_SUM, overrides={"stopping.max_rounds": rounds + 1})
+
+
+def test_a_mean_that_is_tiny_beside_its_inputs_fails_with_a_setting_that_cures_it(monkeypatch):
+    stop_means_early(monkeypatch)
     problem = {"inputs": HUGE_BALANCES, "mechanism": PUSH_SUM, "environment": EQUAL_WEIGHTS}
     cured = average(**problem, overrides=read_cure(average(**problem)))
     assert (cured.passed, cured.notices) == (True, [])
     assert list(cured.values.values()) == pytest.approx([1.0] * 5, rel=1e-3)
 
 
-def test_an_entry_is_sent_to_a_run_of_its_own_if_another_cannot_meet_its_tolerance():
+def test_an_entry_is_sent_to_a_run_of_its_own_if_another_cannot_meet_its_tolerance(monkeypatch):
+    stop_means_early(monkeypatch)
     result = average([[1.7e12 + k, x] for k, x in enumerate(HUGE_BALANCES)])
     assert re.match(r"entry 1 of the mean is off by .* in a run of its own$", list_coarse_answers(result)[0])
 
@@ -134,10 +161,9 @@ def test_an_entry_is_sent_to_a_run_of_its_own_if_another_cannot_meet_its_toleran
     [
         ([*BALANCES[:3], -850_000.0, 0.0], {}),  # the mean is zero
         (BALANCES, {"stopping.tolerance": 0.5}),
-        ([1.2, -0.4, 0.9, -1.7, 1e-6], {}),  # rounded z-scores
     ],
 )
-def test_zero_a_stated_tolerance_and_z_scores_stay_quiet(inputs, overrides):
+def test_zero_and_a_stated_tolerance_stay_quiet(inputs, overrides):
     result = average(inputs, overrides=overrides, environment=EQUAL_WEIGHTS)
     assert result.passed
     assert result.error > 1e-3 * abs(result.expected)

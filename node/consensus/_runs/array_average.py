@@ -24,7 +24,7 @@ from vicinal.node.consensus._gossip.accuracy import (
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS, EdgeSchedule, uniform_from_key
 from vicinal.node.consensus._gossip.mixers import array_validator
 from vicinal.node.consensus._primitives.catalogue import GOSSIP_AVERAGES, SCALAR_AVERAGES
-from vicinal.node.consensus._runs.relative_tolerance import tolerance_schedule
+from vicinal.node.consensus._runs.relative_tolerance import find_finest_spread, tolerance_schedule
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
@@ -62,10 +62,14 @@ def create_spread_test(
         "accelerate" in rules and rules["stopping"].get("relative") and len(config.private["value"]) == 1
     )
     schedule = tolerance_schedule(config, (low, high), diameter) if has_aim else None
-    if schedule is None:
-        return SpreadTest(config, scaling, agents)
     length = max(1, diameter)
-    return SpreadTest(config, scaling, agents, aim=lambda windows: schedule(windows * length) / (high - low))
+    return SpreadTest(
+        config,
+        scaling,
+        agents,
+        aim=(lambda windows: schedule(windows * length, np.nan) / (high - low)) if schedule else None,
+        finest=lambda windows: find_finest_spread(config, windows * length, diameter),
+    )
 
 
 def message_validator(accepts_mass: shapes.Shape, size: int) -> shapes.Shape:

@@ -23,6 +23,7 @@ from vicinal.node.consensus._primitives.result import (
     ResultWithoutRelays,
     graph_size_measurements,
 )
+from vicinal.node.consensus._runs.relative_tolerance import find_finest_spread
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say, shapes
 from vicinal.node.protocol.free_run import AsynchronousPlan
@@ -106,7 +107,13 @@ class AsynchronousAverage:
         """
         length = max(4, setup[1])
         step, bounds, samples, state = resume or (0, None, None, None)
-        test = SpreadTest(self._config, InputScaling(self._config, self._values, setup[2]), setup[0], state)
+        test = SpreadTest(
+            self._config,
+            InputScaling(self._config, self._values, setup[2]),
+            setup[0],
+            state,
+            finest=lambda windows: find_finest_spread(self._config, windows * length, setup[1]),
+        )
         accepts = shapes.row(shapes.optional(array_validator(2, len(self._values))))
         while True:
             self._stalled = test.state[4]

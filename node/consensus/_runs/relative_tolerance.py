@@ -5,8 +5,8 @@ Agents flood the smallest and the largest input, and average their offsets from 
 Rounding errors then scale with the range too, even for inputs such as timestamps. They do the same for a
 stated tolerance if their private inputs have the key ``centred``.
 
-If the range exceeds 1, agents also aim for the same number as an absolute tolerance, as far as rounding
-allows; see ``tolerance_schedule``.
+As far as rounding allows, agents also aim for the same number as an absolute tolerance, and for three digits
+of the mean itself; see ``tolerance_schedule``.
 """
 
 import math
@@ -15,6 +15,9 @@ from collections.abc import Callable, Generator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
+from vicinal.node.consensus._gossip.accuracy import OWN_ACCURACY, SPREAD_ROUNDING_TOLERANCE
 from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
@@ -31,6 +34,10 @@ InputRange = tuple[float, ...]
 ROUNDING_ALLOWANCE_ROUNDS = 32
 # The assumed number of ticks in one round of an asynchronous stopping rule.
 TICKS_PER_ROUND = 8
+# Agents refine a mean at most to this fraction of the range. It is half of what the judge takes for rounding.
+_FINEST_SPREAD = 2.5e-14
+# A function of the completed rounds and of one or several centred estimates, which are NaN if unknown.
+ToleranceSchedule = Callable[[int, Any], Any]
 
 
 def needs_input_range(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
@@ -74,28 +81,46 @@ def centre_on_input_range(config: AgentConfig, bounds: InputRange) -> AgentConfi
     )
 
 
-def tolerance_schedule(
-    config: AgentConfig, bounds: InputRange, diameter: int
-) -> Callable[[int], float] | None:
-    """Return a function from the number of completed rounds to the absolute tolerance in force, or None if
-    the tolerance of ``centre_on_input_range`` applies throughout.
+def tolerance_schedule(config: AgentConfig, bounds: InputRange, diameter: int) -> ToleranceSchedule | None:
+    """Return the absolute tolerance in force, or None if that of ``centre_on_input_range`` always applies.
 
-    A range above 1 makes the relative tolerance looser than the absolute one. The schedule starts at the
-    absolute tolerance, and rises with the rounding errors. It never exceeds the relative tolerance, and takes
-    that value in time for the agents to stop before ``max_rounds``.
+    A range above 1 makes the relative tolerance looser than the absolute one, and inputs that nearly cancel
+    make it too loose for their mean. The schedule starts at the finer tolerance, and rises with the rounding
+    errors. It never exceeds the relative tolerance, and takes that value in time for the agents to stop
+    before ``max_rounds``.
     """
-    stopping = config.rules["stopping"]
-    if not bounds or "centred" in config.private or (width := bounds[1] - bounds[0]) <= 1.0:
+    if not bounds or "centred" in config.private:
         return None
-    absolute, relative = float(stopping["tolerance"]), float(stopping["tolerance"]) * width
-    last_chance = find_last_chance(stopping, diameter)
+    low, high = bounds
+    width = high - low
+    absolute = float(config.rules["stopping"]["tolerance"])
+    relative = absolute * width
+    if width <= 1.0 and relative <= OWN_ACCURACY * max(low, -high, 0.0):
+        return None
 
-    def tolerance(rounds: int) -> float:
-        steps = rounds * TICKS_PER_ROUND if config.free else rounds
-        rounding = width * sys.float_info.epsilon * (steps / ROUNDING_ALLOWANCE_ROUNDS) ** 2
-        return relative if steps >= last_chance else min(relative, max(absolute, rounding))
+    def tolerance(rounds: int, offset: Any) -> Any:
+        by_range = max(absolute, width * _allow_for_rounding(config, rounds, diameter))
+        size = abs(undo_centring(offset, bounds))
+        by_size = np.maximum(OWN_ACCURACY * size, width * find_finest_spread(config, rounds, diameter))
+        return np.fmin(min(relative, by_range), by_size)
 
     return tolerance
+
+
+def find_finest_spread(config: AgentConfig, rounds: int, diameter: int) -> float:
+    """Return the fraction of the range at which agents stop refining a mean that is nearly zero."""
+    allowance = _allow_for_rounding(config, rounds, diameter)
+    if allowance >= 1.0:
+        return allowance
+    return min(max(allowance, _FINEST_SPREAD), SPREAD_ROUNDING_TOLERANCE)
+
+
+def _allow_for_rounding(config: AgentConfig, rounds: int, diameter: int) -> float:
+    """Return the fraction of the range that rounding may explain, or all of it at the last chance."""
+    steps = rounds * TICKS_PER_ROUND if config.free else rounds
+    if steps >= find_last_chance(config.rules["stopping"], diameter):
+        return 1.0
+    return sys.float_info.epsilon * (steps / ROUNDING_ALLOWANCE_ROUNDS) ** 2
 
 
 def find_last_chance(stopping: Mapping[str, Any], diameter: int) -> int:

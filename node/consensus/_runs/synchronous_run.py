@@ -2,6 +2,7 @@
 the result and stop in the same round.
 """
 
+import math
 from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -98,13 +99,19 @@ class AveragingFactory:
         self._config = config
         self._monitor = StallMonitor(enabled="detect_stall" in config.contract["stopping"], proved=True)
 
+    @property
+    def _own_offset(self) -> float:
+        """The centred estimate that the agent has last sent, or NaN."""
+        return next(iter(self._monitor.position), math.nan)
+
     def run_averaging(self, agents: int, diameter: int, bounds: InputRange, resume: Any) -> Protocol:
         """Run the averaging protocol, and pass each estimate to the stall detector. If ``bounds`` gives the
         range of all agents' inputs, first subtract its midpoint from this agent's input.
         """
         schedule = tolerance_schedule(self._config, bounds, diameter)
+        own_schedule = (lambda rounds: float(schedule(rounds, self._own_offset))) if schedule else None
         protocol = create_averaging_protocol(
-            centre_on_input_range(self._config, bounds), agents, diameter, resume, schedule
+            centre_on_input_range(self._config, bounds), agents, diameter, resume, own_schedule
         )
         try:
             say = next(protocol)
@@ -128,7 +135,7 @@ class AveragingFactory:
         """Return the stopping rule, extended by stall detection."""
         config = centre_on_input_range(self._config, bounds)
         schedule = tolerance_schedule(self._config, bounds, diameter)
-        tolerance = (lambda: schedule(self._monitor.progress.rounds)) if schedule else None
+        tolerance = (lambda high: float(schedule(self._monitor.progress.rounds, high))) if schedule else None
         return self._monitor.add_stall_detection(
             lambda state: create_stopping_rule(config, diameter, state, tolerance, in_transit=in_transit),
             diameter,
@@ -177,7 +184,7 @@ def create_stopping_rule(
     part: AgentConfig,
     diameter: int,
     resume: Any,
-    tolerance: Callable[[], float] | None = None,
+    tolerance: Callable[[float], float] | None = None,
     *,
     in_transit: bool = False,
 ) -> Protocol:

@@ -80,7 +80,7 @@ def test_the_range_of_each_coordinate_is_scaled_to_a_unit_interval_around_zero(r
     config = configure("ratio", {"tolerance": 33e-6, "relative": relative})["a"]
     scaling = InputScaling(config, np.array([9.0, 73.0]), VECTOR_RANGE)
     assert scaling.mass.tolist() == [0.5, -0.5, 1.0]
-    assert scaling.allow_spread(np.zeros((2, 2))) == pytest.approx(tolerance)
+    assert scaling.allow_spread(np.zeros((2, 2)), 0.0) == pytest.approx(tolerance)
 
 
 def test_agents_without_any_weight_have_no_mean():

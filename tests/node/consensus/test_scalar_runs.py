@@ -133,7 +133,7 @@ def test_a_relative_tolerance_is_a_fraction_of_the_range_of_the_inputs():
     config = configure("ratio", {"tolerance": 0.5, "relative": True})["a"]
     centred = relative_tolerance.centre_on_input_range(config, (8.5, 9.0))
     assert (centred.private["value"], centred.rules["stopping"]["tolerance"]) == ([0.25], 0.25)
-    assert relative_tolerance.tolerance_schedule(config, (8.0, 9.0), 2) is None
+    assert relative_tolerance.tolerance_schedule(config, (8000.0, 8001.0), 2) is None
 
 
 def test_the_tolerance_rises_with_the_rounding_errors_from_the_absolute_to_the_relative_one():
@@ -141,15 +141,15 @@ def test_the_tolerance_rises_with_the_rounding_errors_from_the_absolute_to_the_r
     width = 1 / sys.float_info.epsilon
     schedule = relative_tolerance.tolerance_schedule(config, (width, 2 * width), 2)
     rounds = 3 * relative_tolerance.ROUNDING_ALLOWANCE_ROUNDS
-    assert [schedule(k) for k in (0, rounds, 10**9)] == [1e-6, 9.0, 1e-6 * width]
+    assert [schedule(k, 0.0) for k in (0, rounds, 10**9)] == [1e-6, 9.0, 1e-6 * width]
     asynchronous = relative_tolerance.tolerance_schedule(replace(config, tick=0.1), (width, 2 * width), 2)
-    assert asynchronous(5) == schedule(5 * relative_tolerance.TICKS_PER_ROUND)
+    assert asynchronous(5, 0.0) == schedule(5 * relative_tolerance.TICKS_PER_ROUND, 0.0)
 
 
 def test_the_relative_tolerance_applies_for_two_diameters_and_three_rounds_before_the_limit():
     config = configure("ratio", {"tolerance": 0.5, "relative": True, "max_rounds": 100})["a"]
     schedule = relative_tolerance.tolerance_schedule(config, (-2.0, 8.0), 5)
-    assert (schedule(86), schedule(87)) == (0.5, 5.0)
+    assert (schedule(86, 1e4), schedule(87, 1e4)) == (0.5, 5.0)
 
 
 @pytest.mark.parametrize(

@@ -155,7 +155,7 @@ def test_a_constant_spread_is_a_stall_only_once_rare_edges_have_had_their_turns(
 
 @pytest.mark.parametrize(("tolerance", "stops"), [(0.5, True), (0.49, False)])
 def test_a_computed_tolerance_replaces_that_of_the_rules(tolerance, stops):
-    rule = create_stopping_rule(configure("ratio", {"tolerance": 9.0})["a"], 1, None, lambda: tolerance)
+    rule = create_stopping_rule(configure("ratio", {"tolerance": 9.0})["a"], 1, None, lambda high: tolerance)
     next(rule)
     rule.send(Heard({"b": ()}, report=1.0))
     assert bool(rule.send(Heard({"b": (1.5, 1.5)}, report=1.0)).report) == stops

@@ -36,9 +36,7 @@ def describe_coarse_mean(
     errors = np.abs(estimates - mean).max(axis=0)
     rounding = ROUNDING * np.maximum(-low, high)
     tolerance = Tolerance(DEFAULT_TOLERANCE, 0.0)  # any other is absolute, and hides nothing
-    limits = compute_quiet_error(
-        np.abs(mean), tolerance, rounding=rounding, noise=allow_error_of_mean(high - low)
-    )
+    limits = compute_quiet_error(np.abs(mean), tolerance, rounding=rounding, noise=rounding)
     coarse = np.flatnonzero(errors > limits)
     if not coarse.size:
         return None
