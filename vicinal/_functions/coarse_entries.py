@@ -21,6 +21,7 @@ from vicinal.interface._judging.coarse_answers import (
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._user_code.typed_json import restore_types
 from vicinal.node.consensus.average import MAX_SCALE_INFLATION
+from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -37,6 +38,7 @@ class _Entries:
         names: their places in a nested value, or None if they are those of an array, row by row.
         size, error: the largest expected magnitude, and the largest absolute error.
         start_size, start_width: the largest magnitude and the range of the agents' starts, or 0 if unknown.
+        is_single_precision: whether all returned numbers are those of a float32.
     """
 
     names: list[str] | None
@@ -44,6 +46,7 @@ class _Entries:
     error: NDArray[np.float64]
     start_size: NDArray[np.float64] | float = 0.0
     start_width: NDArray[np.float64] | float = 0.0
+    is_single_precision: bool = False
 
 
 def describe_coarse_entries(expected: ExpectedAnswer, results: Results, error: float) -> Iterator[str | None]:
@@ -67,16 +70,19 @@ def _measure_arrays(
     """Measure the values of agents whose expected arrays have the same shape, loading one at a time."""
     error = np.zeros_like(size)
     low, high = np.full_like(size, np.nan), np.full_like(size, np.nan)
+    is_single_precision = True
     for agent in agents:
         target, returned = expected.values[agent], to_number_array(results[agent]["value"])
         assert returned is not None  # the check has passed
         error = np.maximum(error, np.abs(returned - target).ravel())
+        with np.errstate(over="ignore"):
+            is_single_precision &= np.array_equal(returned.astype(np.float32), returned)
         start = find_start(results[agent], expected.loaded.private[agent]["value"], target)
         if start is not None:
             finite = np.where(np.isfinite(start), start, np.nan).ravel()
             low, high = np.fmin(low, finite), np.fmax(high, finite)
     low, high = np.nan_to_num(low), np.nan_to_num(high)
-    return _Entries(None, size, error, np.maximum(-low, high), high - low)
+    return _Entries(None, size, error, np.maximum(-low, high), high - low, is_single_precision)
 
 
 def _measure_nested_values(expected: ExpectedAnswer, results: Results) -> _Entries:
@@ -105,19 +111,25 @@ def _compute_quiet_errors(
     size: NDArray[np.float64],
     start_size: NDArray[np.float64] | float = 0.0,
     start_width: NDArray[np.float64] | float = 0.0,
+    is_single_precision: bool = False,
 ) -> NDArray[np.float64]:
     """Return the error that is allowed, for each entry. See ``_Entries`` for the arguments."""
     scale = _entry_scales(expected, size)
+    noise = allow_error_of_mean(start_width)
+    if not is_single_precision:  # only the error that is allowed in any answer below 1
+        noise = np.minimum(noise, DEFAULT_TOLERANCE)
     return compute_quiet_error(
         size,
         Tolerance(expected.tolerance, expected.tolerance * scale, expected.loaded.spec.stopping.scale),
         rounding=ROUNDING * np.maximum(scale, start_size),
-        noise=np.maximum(allow_error_of_mean(start_width), ROUNDING * scale),
+        noise=np.maximum(noise, ROUNDING * scale),
     )
 
 
 def _describe_worst_entry(expected: ExpectedAnswer, entries: _Entries) -> str | None:
-    limits = _compute_quiet_errors(expected, entries.size, entries.start_size, entries.start_width)
+    limits = _compute_quiet_errors(
+        expected, entries.size, entries.start_size, entries.start_width, entries.is_single_precision
+    )
     coarse = np.flatnonzero(entries.error > limits)
     if not coarse.size:
         return None

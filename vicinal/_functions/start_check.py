@@ -5,10 +5,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal._functions.expected_answer import to_number_array
+from vicinal._functions.expected_answer import read_input_of_shape
 from vicinal.interface._judging.coarse_answers import ROUNDING
-from vicinal.node._arrays import references
-from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node.protocol._measuring.long_estimate import FIRST_ESTIMATE
 
 if TYPE_CHECKING:
@@ -57,25 +55,7 @@ def find_start(
     if (first := result.get(FIRST_ESTIMATE)) is not None and len(first) == target.size:
         # An entry that was not finite is None, and becomes NaN here.
         return np.array(first, float).reshape(target.shape)
-    if not _may_have_size(private, target.size):
-        return None
-    start = to_number_array(private)
-    return start if start is not None and start.shape == target.shape else None
-
-
-def _may_have_size(value: Any, size: int) -> bool:
-    """Rule out most inputs without converting them, since they may hold an agent's whole training data."""
-    while isinstance(value, list | tuple) and value:
-        size, remainder = divmod(size, len(value))
-        if remainder:
-            return False
-        value = value[0]
-    if isinstance(value, dict):
-        return (
-            isinstance(value.get(references.KEY), ArrayFile)
-            and np.size(references.load_arrays(value)) == size
-        )
-    return size == 1
+    return read_input_of_shape(private, target.shape)
 
 
 def describe_passing_start(numbers: Mapping[str, Any]) -> str:

@@ -401,7 +401,7 @@ def test_every_view_words_a_verdict_alike(mechanism, state, words, tmp_path, mon
     inputs = {"environment": {"values": VALUES}} if state == "partial" else {}
     scenario = write_scenario(mechanism, **inputs)
     result = vicinal.run(scenario, lockstep=True, out="run")
-    assert (result.passed, result.verdict) == (True, "kept")
+    assert (result.passed, result.verdict) == (True, words if state == "unchecked" else "kept")
     assert words in repr(result)
     assert words.capitalize() in result._repr_html_()
     assert _summarise_run(Path("run"))["state"] == state

@@ -86,7 +86,7 @@ def test_the_honest_size_is_always_tried(tmp_path, capsys, sizes, expected):
         ((*CORN, "--strategy", "price-take"), "price-take: no such strategy"),
         (
             (*CORN, "--strategy", "math:pi"),
-            "expected a class derived from vicinal.mechanisms.strategies.Strategy",
+            "expected a class derived from vicinal.mechanisms.Strategy",
         ),
         ((*CORN, "--strategy", "nowhere:Liar"), "No module named 'nowhere'"),
         (("deviate", "consensus-set-er-31", "--agent", "a00", "--strategy", "scale"), "no payoffs"),

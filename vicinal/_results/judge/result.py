@@ -35,7 +35,7 @@ from vicinal._results.judge.shared_capacity import (
     describe_separate_decisions,
     measure_shared_capacity,
 )
-from vicinal._results.judge.stored_verdict import StoredVerdict, read_stored_verdict
+from vicinal._results.judge.stored_verdict import KEPT, PASSES, UNCHECKED, StoredVerdict, read_stored_verdict
 from vicinal._results.judge.tolerance_costs import add_costs_to_tolerance
 from vicinal._results.judge.units import Units
 from vicinal._results.judge.utility_slopes import UTILITY_SLOPES, check_utility_slopes, measure_utility_slopes
@@ -140,7 +140,8 @@ class Result(RunStatistics):
 
     Attributes:
         passed: whether every agent converged and has a result, and no check failed. A stored run keeps its
-            stored verdict. If today's checks would fail it, they are only ``shown``.
+            stored verdict. If today's checks would fail it, they are only ``shown``. A result is true only
+            if it has passed.
         values: what each agent of your function returned, or its value of consensus. The keys are the nodes
             in the graph's order, as in a mechanism's values of agents, such as ``allocation``. The files,
             ``numbers``, ``quantities`` and ``outcome_table`` have the agents' ids instead, which are text.
@@ -202,6 +203,10 @@ class Result(RunStatistics):
     # A field, since encoders such as FastAPI's skip properties. ``__getattr__`` gives its value, because the
     # evaluation still adds to ``numbers``.
     passed: bool = field(init=False, compare=False)
+
+    def __bool__(self) -> bool:
+        """Return ``passed``, so that ``assert vicinal.run(...)`` fails with the run."""
+        return self.passed
 
     def __repr__(self) -> str:
         """Return a one-line summary that says whether the run passed its checks."""
@@ -490,10 +495,14 @@ class Result(RunStatistics):
 
     @property
     def verdict(self) -> str:
-        """The string "kept" if ``passed`` is true, and otherwise a description of the failures."""
+        """The string "kept" if the run has passed a check and failed none, "finished, not checked" if there
+        was nothing to check, and otherwise a description of the failures.
+        """
         if self._stored_verdict is not None:
             return self._stored_verdict.text
-        return "kept" if self.passed else describe_failure(self)
+        if not self.passed:
+            return describe_failure(self)
+        return KEPT if any(check.verdict == "pass" for check in self._list_checks_with_ids()) else UNCHECKED
 
     def as_dict(self) -> dict[str, Any]:
         """Return the result as JSON data, with the agents' ids."""
@@ -504,7 +513,7 @@ class Result(RunStatistics):
         data |= {key: data[name] for name, key in _DISPLACEABLE.items() if name in numbers}
         checks = [check.as_dict() for check in self.checks]
         verdict = self.verdict
-        return {**data, **numbers, "kept_promise": verdict == "kept", "verdict": verdict, "laws": checks}
+        return {**data, **numbers, "kept_promise": verdict in PASSES, "verdict": verdict, "laws": checks}
 
 
 Result.__doc__ = ResultDocstring(Result.__doc__)  # type: ignore[assignment]  # help() accepts a descriptor

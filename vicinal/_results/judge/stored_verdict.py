@@ -11,6 +11,10 @@ from typing import Any
 
 from vicinal.interface.checks import Check
 
+# The verdicts of a run in which nothing has failed. Up to version 0.21, both were stored as "kept".
+KEPT = "kept"
+UNCHECKED = "finished, not checked"
+PASSES = (KEPT, UNCHECKED)
 NEW_FINDING = "a new finding, which does not change the stored verdict"
 # Up to version 0.20, a verdict counted these agents even if there were none.
 _ZERO_COUNT = re.compile(r"; 0 agents did not converge\b")
@@ -49,7 +53,7 @@ def read_stored_verdict(stored: Mapping[str, Any]) -> StoredVerdict | None:
     if "kept_promise" not in stored:
         return None
     if stored["kept_promise"]:
-        return StoredVerdict(True, "kept", ())
+        return StoredVerdict(True, UNCHECKED if stored.get("verdict") == UNCHECKED else KEPT, ())
     text = _SINGLE_AGENT.sub(r"1 agent \1", _ZERO_COUNT.sub("", str(stored.get("verdict", ""))))
     failed = tuple(check for check in read_stored_checks(stored) if check.verdict == "fail")
     return StoredVerdict(False, text.replace("1 agent have no", "1 agent has no"), failed)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from vicinal._base.notice import case_of, with_name
 from vicinal._base.spelling import format_count
 from vicinal._functions.result_keys import EXPECTED_CHECK, describe_wrong_value
-from vicinal._results.judge.stored_verdict import read_stored_verdict
+from vicinal._results.judge.stored_verdict import UNCHECKED, read_stored_verdict
 from vicinal._results.record.run_files.stored_notices import restore_cases
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._default_evaluation import NO_OPTIMUM
@@ -35,7 +35,7 @@ _RETURNED_INFINITY = re.compile(r"agent (\S+) returned infinity, but expected is
 _HEADLINES: Mapping[VerdictState, str] = {
     "kept": "passed",
     "partial": "passed, but partly not checked",
-    "unchecked": "finished, not checked",
+    "unchecked": UNCHECKED,
     "broken": "checks failed",
 }
 

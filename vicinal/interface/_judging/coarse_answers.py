@@ -124,9 +124,9 @@ def count_other_entries(sentence: str, others: int) -> str:
 
 
 def allow_error_of_mean(width: ArrayLike) -> NDArray[np.float64]:
-    """Return the error that is always allowed in a mean, given the range of its inputs.
+    """Return the error that single precision explains in a mean, given the range of its inputs.
 
-    It is below both 1e-3 and a millionth of that range, as in the mean of z-scores, which is nearly zero.
+    It is below both 1e-3 and a millionth of that range.
     """
     return np.minimum(1e-3, np.multiply(1e-6, width))
 

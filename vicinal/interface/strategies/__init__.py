@@ -42,7 +42,7 @@ def strategy_class(name: str) -> type[Strategy]:
         raise ValueError(f"unknown strategy {name!r}; expected {', '.join(STRATEGIES)} or module:Class")
     imported: Any = import_object(name)
     if not (isinstance(imported, type) and issubclass(imported, Strategy)):
-        raise ValueError(f"{name!r}: expected a class derived from vicinal.mechanisms.strategies.Strategy")
+        raise ValueError(f"{name!r}: expected a class derived from vicinal.mechanisms.Strategy")
     return imported
 
 

@@ -66,7 +66,7 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The findings of a set of conformance checks.
+    """The findings of a set of conformance checks. A report is true only if no check has failed.
 
     Attributes:
         subject: a description of the object that was checked.
@@ -104,6 +104,9 @@ class Report:
     def unchecked(self) -> tuple[str, ...]:
         """The names of the checks that were skipped, on request or for lack of a prerequisite."""
         return tuple(finding.law for finding in self.findings if finding.number is None)
+
+    def __bool__(self) -> bool:
+        return not self.broken
 
     def __getitem__(self, name: str) -> Finding:
         """Return the finding with this name or printed label.

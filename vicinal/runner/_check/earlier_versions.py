@@ -14,7 +14,7 @@ import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal._results.judge.stored_verdict import as_new_finding, read_stored_checks
+from vicinal._results.judge.stored_verdict import PASSES, as_new_finding, read_stored_checks
 from vicinal._results.record.run_files.directory import find_other_version
 from vicinal._results.record.run_files.stored_code import refuse_outdated_code
 from vicinal.interface._default_evaluation import REPLAY_CHECK
@@ -84,7 +84,7 @@ def find_verdict_contradictions(stored: Mapping[str, Any]) -> Iterator[str]:
     if "kept_promise" not in stored:
         return
     said = f"kept_promise = {stored['kept_promise']!r:.60}"
-    if "verdict" in stored and (stored["verdict"] == "kept") != stored["kept_promise"]:
+    if "verdict" in stored and (stored["verdict"] in PASSES) != stored["kept_promise"]:
         yield f"{said}, but verdict = {stored['verdict']!r:.60}"
     if stored["kept_promise"]:
         for check in read_stored_checks(stored):
