@@ -42,7 +42,8 @@ class Grid:
     def factors(self) -> Array:
         """The flow factors by line and bus, as in docs/mechanisms/dispatch.md."""
         weighted = self.incidence / self.reactances[:, None]
-        factors = weighted @ np.linalg.pinv(self.incidence.T @ weighted)
+        factors = weighted @ np.pad(np.linalg.inv((self.incidence.T @ weighted)[1:, 1:]), (1, 0))
+        factors -= factors.mean(axis=1, keepdims=True)
         return np.where(abs(factors) < 1e-12, 0.0, factors)
 
 

@@ -34,7 +34,8 @@ def stress_layout(distances: NodePositions) -> NodePositions:
     values, vectors = np.linalg.eigh(-0.5 * centring @ distances**2 @ centring)
     positions = vectors[:, -2:] * np.sqrt(np.maximum(values[-2:], 1e-6))
     weights = 1 / (distances + np.eye(n)) ** 2 - np.eye(n)
-    inverse = np.linalg.pinv(np.diag(weights.sum(1)) - weights)
+    # The Laplacian is singular for shifts of all nodes. Adding 1/n cures that, and moves no centred layout.
+    inverse = np.linalg.inv(np.diag(weights.sum(1)) - weights + 1 / n)
     for _ in range(STRESS_ITERATIONS):
         gaps = np.linalg.norm(positions[:, None] - positions[None], axis=2)
         pull = -weights * distances / np.maximum(gaps, 1e-9)

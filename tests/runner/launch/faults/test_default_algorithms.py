@@ -43,7 +43,7 @@ def test_a_grid_that_prices_only_its_full_lines():
     incidence = nx.incidence_matrix(grid, oriented=True).toarray().T
     weighted = incidence / np.linspace(0.1, 0.3, len(incidence))[:, None]
     limits = {"balance": {"equal": 0}}
-    for k, row in enumerate(weighted @ np.linalg.pinv(incidence.T @ weighted)):
+    for k, row in enumerate(weighted @ np.linalg.inv(incidence.T @ weighted + 1 / len(grid))):
         limits[f"line{k}"] = {"lower": -25, "upper": 25, "coefficients": dict(zip(grid, row, strict=True))}
     devices = {
         "a": {"device": "generator", "linear": 20, "quadratic": 0.02, "high": 200},
