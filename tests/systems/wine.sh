@@ -13,7 +13,7 @@ folder=$(cd "$1" && pwd)
 shift
 tests=$(cd "$(dirname "$0")" && pwd)
 linux_python=${LINUX_PYTHON:-python3}
-version=${WINDOWS_PYTHON:-3.11}
+version=${WINDOWS_PYTHON:-$(cat "$tests/../../.python-version")}
 base=$folder/python-$version
 venv=$folder/venv-$version
 
@@ -67,7 +67,7 @@ install_vicinal() {
     local wheels=("$folder"/dist/*.whl)
     # Linux's pip evaluates markers for itself, so name the packages that have one.
     "${linux_pip[@]}" download --platform win_amd64 --python-version "$version" --only-binary :all: \
-        -d "$folder/wheels" "${wheels[0]}$extras" pytest tzdata colorama lap
+        -d "$folder/wheels" "${wheels[0]}$extras" pytest tzdata colorama
     rm -f "$folder"/wheels/vicinal-*.whl
     # Windows' pip installs, so that the programs are where users have them.
     if [ -e "$venv/Scripts/vicinal.exe" ]; then "${windows_pip[@]}" uninstall -y vicinal; fi
