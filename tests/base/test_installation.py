@@ -1,10 +1,12 @@
 """Test the commands that error messages give for installing a missing package."""
 
+import json
 import re
 import shlex
 import sys
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -35,8 +37,27 @@ def test_a_command_names_the_interpreter_and_the_packages(monkeypatch, pip, uv, 
     monkeypatch.setattr(installation, "find_spec", lambda name: pip or None)
     monkeypatch.setattr(installation.shutil, "which", lambda name: uv)
     command = installation.install_extra_command("check")
-    assert shlex.split(command) == [*start, "cvxpy>=1.5", "clarabel>=0.11"]
+    assert shlex.split(command) == [*start, "cvxpy>=1.8", "clarabel>=0.11"]
     assert command.endswith("'clarabel>=0.11'")
+
+
+@pytest.mark.parametrize(
+    ("origin", "address"),
+    [
+        ({"url": "file:///my%20clone", "dir_info": {"editable": True}}, "file:///my%20clone"),
+        (
+            {"url": "https://host/v.git", "vcs_info": {"vcs": "git", "commit_id": "abc"}},
+            "git+https://host/v.git@abc",
+        ),
+    ],
+)
+def test_without_a_build_of_cvxpy_the_advice_is_this_vicinal_on_an_older_python(monkeypatch, origin, address):
+    installed = SimpleNamespace(read_text=lambda name: json.dumps(origin))
+    monkeypatch.setattr("importlib.metadata.distributions", lambda name: [installed])
+    monkeypatch.setattr(installation, "sys", SimpleNamespace(version_info=(3, 15, 0)))
+    create, install = installation.advise_installing_cvxpy().partition(": ")[2].split(" && ")
+    assert create == "python3.14 -m venv check-env"
+    assert shlex.split(install) == ["check-env/bin/pip", "install", f"vicinal[check] @ {address}"]
 
 
 def test_no_message_or_page_asks_the_package_index_for_vicinal():

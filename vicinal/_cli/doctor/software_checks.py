@@ -6,7 +6,7 @@ import sys
 from importlib import metadata
 from pathlib import Path
 
-from vicinal._base.system.installation import install_command, install_extra_command
+from vicinal._base.system.installation import advise_installing_cvxpy, install_command, install_extra_command
 from vicinal._base.system.portability import is_posix
 from vicinal._cli.doctor.diagnosis import Diagnosis
 from vicinal.broker.embedded import find_server
@@ -90,6 +90,8 @@ def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis
         extra: the extra that the package belongs to, or None if it is required.
     """
     fix = install_extra_command(extra) if extra is not None else install_command(name + bounds)
+    if extra == "check":
+        fix = advise_installing_cvxpy()
     purpose = f"for {EXTRAS[extra]}: " if extra is not None else ""
     try:
         version = metadata.version(name)
