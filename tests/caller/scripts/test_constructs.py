@@ -8,7 +8,6 @@ from dataclasses import asdict
 
 import pytest
 
-import vicinal
 from tests.runner.user_module import user_module as user_module
 from vicinal._caller.scripts.copying import copy_script_code
 
@@ -75,37 +74,36 @@ CONSTRUCTS = {
         "p.findall(g(d))",
     ),
     "vectorised function": ("@np.vectorize\ndef g(x: int): return x + 1", "g([1, 2])"),
+    "type parameters": ("class C[T]:\n x: T\n def g[U](self, x: U) -> U: return x", "C[int]().g(1)"),
+    "cached property": ("class C:\n @functools.cached_property\n def x(self): return 2", "C().x"),
+    "partial method": (
+        "class C:\n def g(self, x): return x\n h = functools.partialmethod(g, 3)",
+        "C().h()",
+    ),
+    "type alias": ("type A = list[int]\ndef g(x: A): return x", "g.__annotations__['x'].__value__, A"),
+    "recursive alias": ("type A = int | list[A]", "A.__value__, A.__value__.__args__[1].__args__[0] is A"),
+    "generic alias": (
+        "type A[T, *Ts, **P] = T | list[A[T, *Ts, P]]",
+        "A[int].__origin__ is A, A.__type_params__, A.__value__.__args__[0] is A.__type_params__[0]",
+    ),
+    "parameter specification": ("def g[**P, *Ts](*x: P.args, **y: P.kwargs) -> tuple[*Ts]: return x", "g(1)"),
+    "alias of an undefined name": ("type A = Missing", "A.__name__, A.__module__"),
+    "undefined hint": ("def g(x: Missing[int]) -> int: return x", "g(1)"),
+    "undefined hint of a class": (
+        "from annotationlib import get_annotations, Format\nclass C:\n x: Missing\n y: int",
+        "get_annotations(C, format=Format.FORWARDREF)['y']",
+    ),
+    "undefined hint of a field": ("@dataclass\nclass C:\n x: list[Missing]", "C(1)"),
+    "undefined hint of a tuple": ("class C(NamedTuple):\n x: Missing\n y: C = None", "C(1)"),
+    "undefined hint of a dict": ("class C(TypedDict):\n x: Missing", "C(x=1)"),
+    "failing hints": ("class C:\n x: np.missing = 1\nclass D:\n x: 1 / 0 = 2", "C.x, D.x"),
+    "recursive dataclass": ("@dataclass\nclass C:\n parent: C | None = None", "C(C())"),
+    "mutual hints": ("class C:\n d: D\nclass D:\n c: C", "C.__annotations__['d'].__annotations__"),
+    "class hints that cannot be copied": (
+        "type A = int\nN = NewType('N', int)\nclass C:\n a: A\n n: list[N]\n x: int",
+        "list(C.__annotations__), C.__annotations__['x']",
+    ),
 }
-if sys.version_info >= (3, 12):
-    CONSTRUCTS |= {
-        "type parameters": ("class C[T]:\n x: T\n def g[U](self, x: U) -> U: return x", "C[int]().g(1)"),
-        "cached property": ("class C:\n @functools.cached_property\n def x(self): return 2", "C().x"),
-    }
-if sys.version_info < (3, 14):  # later, pickle itself cannot load one
-    CONSTRUCTS |= {
-        "partial method": (
-            "class C:\n def g(self, x): return x\n h = functools.partialmethod(g, 3)",
-            "C().h()",
-        ),
-    }
-else:
-    CONSTRUCTS |= {
-        "undefined hint": ("def g(x: Missing[int]) -> int: return x", "g(1)"),
-        "undefined hint of a class": (
-            "from annotationlib import get_annotations, Format\nclass C:\n x: Missing\n y: int",
-            "get_annotations(C, format=Format.FORWARDREF)['y']",
-        ),
-        "undefined hint of a field": ("@dataclass\nclass C:\n x: list[Missing]", "C(1)"),
-        "undefined hint of a tuple": ("class C(NamedTuple):\n x: Missing\n y: C = None", "C(1)"),
-        "undefined hint of a dict": ("class C(TypedDict):\n x: Missing", "C(x=1)"),
-        "failing hints": ("class C:\n x: np.missing = 1\nclass D:\n x: 1 / 0 = 2", "C.x, D.x"),
-        "recursive dataclass": ("@dataclass\nclass C:\n parent: C | None = None", "C(C())"),
-        "mutual hints": ("class C:\n d: D\nclass D:\n c: C", "C.__annotations__['d'].__annotations__"),
-        "class hints that cannot be copied": (
-            "type A = int\nN = NewType('N', int)\nclass C:\n a: A\n n: list[N]\n x: int",
-            "list(C.__annotations__), C.__annotations__['x']",
-        ),
-    }
 
 RECEIVER = """
 import json, sys
@@ -115,9 +113,6 @@ for name, copy in json.load(sys.stdin).items():
     print(name, ScriptCopy(**copy).load()["__main__:f"]())
 """
 USES_ALIAS = "def f(x: Values = 1): return x"
-
-has_type_statement = pytest.mark.skipif(sys.version_info < (3, 12), reason="needs Python 3.12")
-defers_hints = pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Python 3.14")
 
 
 @pytest.mark.processes
@@ -138,17 +133,12 @@ def test_ordinary_constructs_give_the_same_result_in_a_new_process(script):
     assert done.stdout.splitlines() == expected, done.stderr
 
 
-@has_type_statement
-def test_a_type_statement_is_refused_by_name_unless_it_is_in_a_module(script, user_module):
-    script(f"type Values = list[int]\n{USES_ALIAS}")
-    with pytest.raises(vicinal.UserError, match=r"Values is a TypeAliasType, .* move it to a module"):
-        copy_script_code(["__main__:f"])
+def test_a_type_statement_of_a_module_is_imported_and_not_copied(script, user_module):
     module = user_module("type Values = list[int]")
     script(f"from {module.__name__} import Values\n{USES_ALIAS}")
     assert copy_script_code(["__main__:f"]).load()["__main__:f"].__annotations__ == {"x": module.Values}
 
 
-@defers_hints
 @pytest.mark.parametrize("source", ["@dataclass\nclass f:\n parent: f", "class f:\n judge: Judge"])
 def test_a_hint_does_not_bring_the_inputs_of_all_agents(script, source):
     main = script(f"{IMPORTS}BIDS = ['secret bid']\nclass Judge:\n bids = BIDS\n{source}")
@@ -156,7 +146,6 @@ def test_a_hint_does_not_bring_the_inputs_of_all_agents(script, source):
     assert b"secret bid" not in base64.b64decode(copy.data)
 
 
-@defers_hints
 def test_a_temporary_copy_leaves_the_hints_of_the_original_deferred(script):
     main = script("class f:\n x: Later")
     with copy_script_code(["__main__:f"]).install_temporarily():
