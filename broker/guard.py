@@ -59,19 +59,16 @@ class ServerLog:
         self._rest = b""
         self.source, self.sink = os.pipe()
         self.over = False
-        self._set_blocking(False)
+        os.set_blocking(self.source, False)
 
     def read_to_end(self) -> None:
         """Process the server's output until the pipe is closed."""
-        self._set_blocking(True)
+        os.set_blocking(self.source, True)
         while self.read_chunk():
             pass
 
     def read_chunk(self) -> bool:
-        """Process one chunk of the server's output, and return whether any output was available.
-
-        On Windows, wait for the output.
-        """
+        """Process one chunk of the server's output, and return whether any output was available."""
         try:
             text = os.read(self.source, 65536)
         except BlockingIOError:
@@ -87,10 +84,6 @@ class ServerLog:
             ):
                 _report_to_owner("unstored " + message.decode(errors="replace")[:1000])
         return bool(text)
-
-    def _set_blocking(self, blocking: bool) -> None:
-        if sys.platform != "win32":  # before Python 3.12, its pipes always block
-            os.set_blocking(self.source, blocking)
 
     def _append_to_log(self, text: bytes) -> None:
         with contextlib.suppress(OSError):  # drop the output if the disk is full

@@ -5,8 +5,9 @@ Readers need neither scripts nor a network. The LaTeX source becomes the SVG's a
 
 import html
 import re
-import warnings
 from typing import Any
+
+import ziamath
 
 # Font size in points. SVG dimensions are converted to em, so the style sheet sets the final size.
 SIZE = 20.0
@@ -27,11 +28,6 @@ def drawn(latex: str) -> str:
     Raises:
         ValueError: if the formula is invalid or too tall.
     """
-    with warnings.catch_warnings():
-        # ziamath loads its font with a call that is deprecated in Python 3.11 and 3.12, but not in 3.13.
-        warnings.simplefilter("ignore", DeprecationWarning)
-        import ziamath
-
     try:
         formula = ziamath.Latex(latex, size=SIZE, color="currentColor")
         drawing: str = formula.svg()

@@ -37,9 +37,7 @@ def _passes_by_none(code: CodeType) -> bool:
         return True
     returned = set()
     for previous, step in pairwise(dis.get_instructions(code)):
-        if step.opname == "RETURN_CONST":  # Python 3.12 and 3.13
-            returned.add(step.argrepr)
-        elif step.opname == "RETURN_VALUE":
+        if step.opname == "RETURN_VALUE":
             returned.add(previous.argrepr if "CONST" in previous.opname else "a computed value")
     can_fail = "False" in returned or any(map(_asserts, list_nested_code(code)))
     return can_fail and returned <= {"None", "False"}
@@ -67,9 +65,9 @@ def _list_examined_attributes(code: CodeType) -> frozenset[str]:
     names = set()
     for nested in list_nested_code(code):
         # pytest keeps each part of an assertion in a variable whose name begins with "@py_".
-        steps = [x for x in dis.get_instructions(nested) if "@py_" not in x.argrepr and x.opname != "PRECALL"]
+        steps = [x for x in dis.get_instructions(nested) if "@py_" not in x.argrepr]
         for k, (loading, reading) in enumerate(pairwise(steps), 1):
-            # From Python 3.13 on, one instruction may load two variables.
+            # One instruction may load two variables.
             loaded = loading.argval[-1:] if isinstance(loading.argval, tuple) else (loading.argval,)
             is_variable = "FAST" in loading.opname or loading.opname == "LOAD_DEREF"
             is_read = reading.opname == "LOAD_ATTR" and is_variable and arguments.issuperset(loaded)

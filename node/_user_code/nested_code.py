@@ -2,6 +2,9 @@
 
 from types import CodeType
 
+# The instructions that load a constant. Python 3.15 uses the last for None, True, False and a few others.
+CONSTANT_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
+
 
 def list_nested_code(code: CodeType) -> list[CodeType]:
     """Return ``code`` and all functions, classes and comprehensions in it, each before those that it holds.

@@ -23,5 +23,5 @@ def test_processor_count_respects_the_container_quota(files, expected, tmp_path,
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     monkeypatch.setattr(processors, "CGROUP", tmp_path)
-    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: set(range(8)), raising=False)
+    monkeypatch.setattr(os, "process_cpu_count", lambda: 8)
     assert processors.count_usable_processors() == expected

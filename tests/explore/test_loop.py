@@ -16,7 +16,6 @@ import threading
 import time
 import tracemalloc
 import uuid
-import weakref
 from pathlib import Path
 
 import networkx as nx
@@ -529,13 +528,10 @@ def test_the_loop_refuses_the_outside_world_even_if_the_agent_catches_the_error(
         Simulation(ALONE, agent).run()
 
 
-def test_tasks_of_a_large_network_keep_their_hashes_but_not_in_the_set_of_all_tasks():
+def test_an_agent_sees_only_its_own_tasks_with_hashes_that_do_not_depend_on_addresses():
     async def agent(node):
         task = asyncio.current_task()
         assert asyncio.all_tasks() == {task}
-        assert hash(task) == 0
-        return [hash(reference) for reference in weakref.getweakrefs(task)]
+        return hash(task)
 
-    results = Simulation([(k, k + 1) for k in range(256)], agent).run().results
-    hashes = [number for numbers in results.values() for number in numbers]
-    assert len(set(hashes)) == (257 if sys.version_info < (3, 14) else 0)  # later versions have no such set
+    assert Simulation(PAIR, agent).run().results == {"a": 0, "b": 0}

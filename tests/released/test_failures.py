@@ -1,7 +1,6 @@
 """Test that the list of faults of a failure, which a release's search has found, still replays."""
 
 import json
-import sys
 
 import pytest
 
@@ -59,5 +58,4 @@ def test_a_stored_failure_replays(search, tmp_path):
     code = REPLAY.format(module=module, arguments=arguments, seed=stored["seed"], faults=stored["faults"])
     check, time = json.loads(run_python("-c", code, folder=tmp_path).splitlines()[-1])
     assert check == stored["check"]
-    if sys.version_info[:2] == (3, 11):  # asyncio differs between versions of Python
-        assert time == stored["time"]
+    assert time == stored["time"]

@@ -356,7 +356,6 @@ def test_compare_points_to_plot():
 
 def test_the_help_of_run_is_short_and_shows_no_former_spelling():
     text = pydoc.plain(pydoc.render_doc(vicinal.run))
-    # That makes 100 lines with the heading and the signature, which Python 3.13 spreads over further lines.
     assert len(pydoc.getdoc(vicinal.run).splitlines()) <= 97
     assert re.findall(r"native|keep_arrays|(?:protocol|mechanism)[=:] ", text) == []
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from types import CodeType, ModuleType
 from typing import Any
 
+from vicinal.node._user_code.nested_code import CONSTANT_LOADS
 from vicinal.node._user_code.source_files import is_user_file
 
 # These set the attribute that their second argument names. "object" is that of ``unittest.mock.patch``.
@@ -29,7 +30,7 @@ def find_names_set_by_callers(module: ModuleType) -> set[str]:
     for code, end, owners in _list_executed_code(module):
         steps = [x for x in dis.get_instructions(code) if x.offset < end and x.opname not in _SKIPPED_STEPS]
         for value, load, use in zip(steps, steps[1:], steps[2:], strict=False):
-            # From Python 3.13, one instruction may load two variables.
+            # One instruction may load two variables.
             if "LOAD" not in load.opname or load.argrepr.rpartition(" ")[2] not in owners:
                 continue
             if value.argval == "reload":
@@ -37,7 +38,7 @@ def find_names_set_by_callers(module: ModuleType) -> set[str]:
             if use.opname != "STORE_ATTR" and not (use.opname == "LOAD_CONST" and value.argval in _SETTERS):
                 continue
             # A constant that the variable does not hold stands in a branch that was not taken.
-            is_constant = value.opname in ("LOAD_CONST", "LOAD_SMALL_INT") and not load.is_jump_target
+            is_constant = value.opname in CONSTANT_LOADS and not load.is_jump_target
             held = variables.get(use.argval)
             if not is_constant or (type(held) is type(value.argval) and held == value.argval):
                 names.add(use.argval)

@@ -3,10 +3,7 @@
 import dataclasses
 import typing
 from collections.abc import Mapping
-from types import UnionType
-from typing import Any, NotRequired, Required, TypeVar, get_args, get_origin
-
-import typing_extensions
+from typing import Any, TypeVar, get_args, get_origin
 
 from vicinal._base.annotations import read_hints
 from vicinal.interface import plugins
@@ -34,29 +31,8 @@ def list_record_fields(section: object) -> list[str] | None:
         kind = find_input_type(type(plugins.load_mechanism(str(name))))
     except KeyError:  # validating the section reports the unknown name
         return None
-    if typing_extensions.is_typeddict(kind):
+    if typing.is_typeddict(kind):
         return list(read_hints(kind))
     if dataclasses.is_dataclass(kind):
         return [field.name for field in dataclasses.fields(kind)]
     return [] if (get_origin(kind) or kind) in (dict, Mapping) else None
-
-
-def backport_typed_dicts(kind: Any, enclosing: tuple[type, ...] = ()) -> Any:
-    """Replace each ``typing.TypedDict`` in a type by its equivalent from ``typing_extensions``, the only form
-    that pydantic accepts on Python 3.11.
-
-    ``enclosing`` lists the records being converted, so that a recursive one is left as it is.
-    """
-    if typing.is_typeddict(kind) and kind not in enclosing:
-        fields = {}
-        for name, hint in typing.get_type_hints(kind, include_extras=True).items():
-            marked: Any = Required if name in kind.__required_keys__ else NotRequired
-            converted = backport_typed_dicts(hint, (*enclosing, kind))
-            fields[name] = converted if get_origin(hint) in (Required, NotRequired) else marked[converted]
-        create: Any = typing_extensions.TypedDict
-        return create(kind.__name__, fields)
-    arguments = tuple(backport_typed_dicts(argument, enclosing) for argument in get_args(kind))
-    if arguments == get_args(kind):
-        return kind
-    origin: Any = typing.Union if get_origin(kind) is UnionType else get_origin(kind)
-    return origin[arguments if len(arguments) > 1 else arguments[0]]

@@ -244,13 +244,12 @@ RIGHT = {
         def f(x: int, frame: "DataFrame" = None, box: Box[int] | None = None) -> int:
             return x + Outer(inner={}).inner.size + DEFAULT.size
         """,
-}
-if sys.version_info >= (3, 12):
-    RIGHT["type-parameters"] = """
+    "type-parameters": """
         type Number = int | float
         def f[T: Number](x: T) -> Number:
             return x + len(Number.__name__)
-        """
+        """,
+}
 
 
 @pytest.mark.parametrize("name", RIGHT)

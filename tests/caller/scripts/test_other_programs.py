@@ -109,13 +109,12 @@ async def become_ready(node):
 
 
 @pytest.mark.vicinal_unchecked
-def test_a_search_under_a_profiler_says_whether_it_has_skipped_its_audit(caplog):
+def test_a_search_under_a_profiler_is_audited(caplog):
     with cProfile.Profile():
-        is_audited = can_audit()
+        assert can_audit()
         tried = vicinal.explore(PAIR, become_ready, duration=1, steps=600, always=[lambda net: True])
     assert tried.runs > 1
-    assert is_audited == (sys.version_info >= (3, 12))  # whose cProfile leaves `sys.setprofile` alone
-    assert caplog.text.count("skips its audit") == (0 if is_audited else 1)
+    assert "skips its audit" not in caplog.text
 
 
 @pytest.mark.extended("starts processes")

@@ -22,8 +22,7 @@ def test_the_script_for_kademlia_ends_as_the_guide_shows(tmp_path):
     (tmp_path / "dht.py").write_text(script.text)
     done = subprocess.run([sys.executable, "dht.py"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 1
-    # Python 3.12 has reworded this error.
-    _compare(shown.text.replace("arg is an empty sequence", "..."), done.stderr)
+    _compare(shown.text, done.stderr)
 
 
 def note_answer(node, text):

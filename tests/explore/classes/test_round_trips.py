@@ -141,7 +141,6 @@ def test_flags_text_enums_and_root_models_keep_their_class(copy):
     assert unpack_keys(strip_classes(pack_keys(Names(["a"])))) == ["a"]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are deferred from Python 3.14")
 def test_deferred_annotations_and_aliases_declare_their_classes():
     names = {"__name__": "deferred", "message": vicinal.message, "dataclass": dataclass}
     source = "@dataclass\nclass Leaf: pass\ntype Tree = Leaf | list[Tree]\n"

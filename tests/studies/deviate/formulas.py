@@ -9,7 +9,6 @@ from unittest import mock
 from pydantic import Field, TypeAdapter
 
 import vicinal
-from vicinal._functions.input_types import backport_typed_dicts
 from vicinal._studies.deviate import equilibria, input_search
 from vicinal._studies.deviate.climb import Climb
 from vicinal._studies.deviate.declared_domain import DeclaredDomain
@@ -90,7 +89,7 @@ class FormulaGame(InputTrials):
         self.profiles = []
         self._utilities = utilities
         self._fixed_payments = dict(zip(self.base.agents, payments, strict=False))
-        self._validator = TypeAdapter(backport_typed_dicts(input_type))
+        self._validator = TypeAdapter(input_type)
 
     def _load(self, sections):
         return self._loaded

@@ -10,9 +10,7 @@ CGROUP = Path("/sys/fs/cgroup")
 
 def count_usable_processors() -> int:
     """Return the number of usable processors (at least 1), limited by CPU affinity and container quota."""
-    processor_count = (
-        len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    )
+    processor_count = os.process_cpu_count() or 1
     return max(1, math.ceil(min(processor_count, _cgroup_cpu_quota())))
 
 

@@ -28,7 +28,7 @@ SCALARS = (bool, int, float, complex, str, bytes, type(None))
 _ANONYMOUS_HOMES = ("random", "numpy", "numpy.random", "scipy.special")
 # These depend on the place of a function, such as whether its own cell imports a module that it calls.
 _INCIDENTAL_STEPS = ("PUSH_NULL", "NOP", "NOT_TAKEN", "EXTENDED_ARG", "JUMP_FORWARD")
-_LAST_STEPS = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
+_LAST_STEPS = ("RETURN_VALUE", "RAISE_VARARGS", "RERAISE")
 # Python keeps its own books under such names, and evaluates the hints of a class in `__annotate_func__`.
 _INTERNAL_MEMBER = re.compile(r"__\w+__|_abc_\w+")
 
@@ -115,7 +115,7 @@ def _list_steps(code: CodeType) -> list[object]:
         while steps[k].opcode not in dis.hasjrel or steps[k].opname == "JUMP_FORWARD":
             step = steps[k]
             if step.opname not in _INCIDENTAL_STEPS:
-                parts += [step.opname.replace("LOAD_METHOD", "LOAD_ATTR"), step.argval]
+                parts += [step.opname, step.argval]
             if step.opname.startswith(_LAST_STEPS):
                 break
             k = indices[step.argval] if step.opname == "JUMP_FORWARD" else k + 1

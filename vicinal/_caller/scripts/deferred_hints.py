@@ -1,7 +1,6 @@
-"""Read the type hints that Python evaluates only on demand, as it does from version 3.14."""
+"""Read the type hints of a script for its copy. Python evaluates them only on demand."""
 
-import importlib
-import sys
+import annotationlib
 from types import FunctionType
 
 # What cloudpickle copies of a function, apart from its hints and the arguments of ``FunctionType``.
@@ -10,12 +9,11 @@ _FUNCTION_ATTRIBUTES = ("__qualname__", "__module__", "__doc__", "__kwdefaults__
 
 def has_deferred_hints(definition: FunctionType | type) -> bool:
     """Return whether a function or class computes its hints when they are first read."""
-    return sys.version_info >= (3, 14) and getattr(definition, "__annotate__", None) is not None
+    return getattr(definition, "__annotate__", None) is not None
 
 
 def evaluate_hints(definition: FunctionType | type) -> dict[str, object]:
     """Return deferred hints by name. One that cannot be evaluated becomes a ``ForwardRef`` or text."""
-    annotationlib = importlib.import_module("annotationlib")  # unknown to a type checker for Python 3.11
     for form in (annotationlib.Format.FORWARDREF, annotationlib.Format.STRING):
         try:
             return dict(annotationlib.get_annotations(definition, format=form))

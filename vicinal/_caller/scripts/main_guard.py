@@ -34,7 +34,6 @@ def hide_unguarded_script() -> Iterator[None]:
     """Let the workers that start in the ``with`` block skip the main script, unless it has a guard."""
     with _hiding_lock:
         main = sys.modules["__main__"]
-        vars(main).setdefault("__spec__", None)  # multiprocessing needs it, but Python 3.11's pdb omits it
         try:
             if is_script_unguarded():
                 sys.modules["__main__"] = ModuleType("__main__")

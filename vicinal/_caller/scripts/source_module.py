@@ -15,7 +15,7 @@ import re
 import sys
 from collections.abc import Iterable, Mapping
 from types import FunctionType, ModuleType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAliasType
 
 import vicinal
 from vicinal._caller.scripts import builders
@@ -312,7 +312,7 @@ def _find_script_globals(objects: Iterable[object]) -> dict[str, Any]:
 
 def _find_definition(name: str, value: Any, bindings: list[Place]) -> Place | None:
     """Return the statement that defines a class, a type alias or a decorated function."""
-    if not (callable(value) or type(value).__name__ == "TypeAliasType"):
+    if not (callable(value) or isinstance(value, TypeAliasType)):
         return None
     members = vars(value).values() if isinstance(value, type) else [inspect.unwrap(value)]
     codes = [member.__code__ for member in members if type(member) is FunctionType]

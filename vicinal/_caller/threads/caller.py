@@ -14,18 +14,17 @@ from vicinal.node.protocol.imports import BLOCKED_IMPORTS
 
 def bind_to_caller[T](work: Callable[[], T]) -> Callable[[], T]:
     """Return a function for another thread, which calls ``work`` with this thread's context variables, and
-    under its pdb and cProfile.
+    under its pdb.
 
-    Other tools are left alone. Those that follow threads, such as coverage.py, do so by themselves.
+    Other tools are left alone. cProfile and coverage.py follow threads by themselves.
     """
     context = contextvars.copy_context()
     context.run(BLOCKED_IMPORTS.set, list_waiting_imports())
     tracer = _find_debugger_tracer()
     monitor = _find_debugger_monitor()
-    profiler = _find_thread_profiler()
 
     def call() -> T:
-        with _trace_with(tracer), _monitor_with(monitor), _profile_with(profiler):
+        with _trace_with(tracer), _monitor_with(monitor):
             try:
                 return context.run(work)
             except Exception as error:
@@ -44,9 +43,9 @@ def list_waiting_imports() -> frozenset[str]:
 
 def is_debugged_or_profiled() -> bool:
     """Return whether pdb or cProfile follows this thread."""
-    if sys.version_info >= (3, 12) and sys.monitoring.get_tool(sys.monitoring.PROFILER_ID) is not None:
+    if sys.monitoring.get_tool(sys.monitoring.PROFILER_ID) is not None:
         return True
-    return any(find() for find in (_find_debugger_tracer, _find_debugger_monitor, _find_thread_profiler))
+    return bool(_find_debugger_tracer() or _find_debugger_monitor())
 
 
 def _find_debugger_tracer() -> Any:
@@ -67,25 +66,6 @@ def _trace_with(tracer: Any) -> Iterator[None]:
         sys.settrace(None)
 
 
-def _find_thread_profiler() -> Any:
-    """Return the cProfile object of Python 3.11 that follows this thread. Later versions follow them all."""
-    # Under `python -m cProfile`, only the private base class of `Profile` is in `sys.modules`.
-    profiler, module = sys.getprofile(), sys.modules.get("_lsprof")
-    return profiler if module and isinstance(profiler, module.Profiler) else None
-
-
-@contextlib.contextmanager
-def _profile_with(profiler: Any) -> Iterator[None]:
-    if profiler is None:
-        yield
-        return
-    profiler.enable()
-    try:
-        yield
-    finally:
-        sys.setprofile(None)  # `disable` would also end the calls that the caller's thread has begun
-
-
 class _FollowedThreads(set[threading.Thread]):
     """A stand-in for the one thread that pdb follows. It is equal to each of its threads."""
 
@@ -97,21 +77,19 @@ class _FollowedThreads(set[threading.Thread]):
 
 
 def _find_debugger_monitor() -> Any:
-    """Return the object through which pdb follows this thread from Python 3.14 on, or None.
+    """Return the object through which pdb follows this thread, or None.
 
     It ignores all threads but the one in its private attribute ``_tracing_thread``. If the object or that
     name changes, breakpoints that were set at pdb's prompt miss the agents, and nothing else happens.
     """
-    if sys.version_info >= (3, 14):
-        tool, event = sys.monitoring.DEBUGGER_ID, sys.monitoring.events.PY_UNWIND
-        if sys.monitoring.get_tool(tool) == "bdbtracer":
-            # The only way to read a callback is to replace it.
-            callback = sys.monitoring.register_callback(tool, event, None)
-            sys.monitoring.register_callback(tool, event, callback)
-            monitor = getattr(getattr(callback, "__wrapped__", None), "__self__", None)
-            if getattr(monitor, "_tracing_thread", None) == threading.current_thread():
-                return monitor
-    return None
+    tool, event = sys.monitoring.DEBUGGER_ID, sys.monitoring.events.PY_UNWIND
+    if sys.monitoring.get_tool(tool) != "bdbtracer":
+        return None
+    # The only way to read a callback is to replace it.
+    callback = sys.monitoring.register_callback(tool, event, None)
+    sys.monitoring.register_callback(tool, event, callback)
+    monitor = getattr(getattr(callback, "__wrapped__", None), "__self__", None)
+    return monitor if getattr(monitor, "_tracing_thread", None) == threading.current_thread() else None
 
 
 @contextlib.contextmanager

@@ -157,10 +157,7 @@ def check_clock_resolution() -> Diagnosis:
         step = time.monotonic() - began
     observed = f"resolution of {1e9 * max(step, info.resolution):,.0f} ns"
     if max(step, info.resolution) > _COARSE_CLOCK_SECONDS:
-        advice = "agents will detect lost messages late"
-        if not is_posix() and sys.version_info < (3, 13):
-            advice += "; Python 3.13 has a finer clock on Windows"
-        return Diagnosis("clock", "poor", observed, advice)
+        return Diagnosis("clock", "poor", observed, "agents will detect lost messages late")
     return Diagnosis("clock", "ok", observed)
 
 

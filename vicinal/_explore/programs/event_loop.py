@@ -2,7 +2,6 @@
 
 import asyncio
 import signal
-import sys
 import weakref
 from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Awaitable, Callable
@@ -232,8 +231,6 @@ class LoopPolicy:
 
     def get_event_loop(self) -> object:
         thread = RUNNING.thread
-        if thread not in self._loops and thread is self._program.main and sys.version_info < (3, 14):
-            self._loops[thread] = self.new_event_loop()
         if (loop := self._loops.get(thread)) is None:
             raise RuntimeError(f"There is no current event loop in thread {thread and thread.public.name!r}.")
         return loop

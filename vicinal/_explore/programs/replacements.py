@@ -271,7 +271,7 @@ def _build_attributes() -> Iterator[internals.Variable]:
 
 
 _FUNCTIONS = {id(real): (real, replacement) for real, replacement in _build_functions()}
-# Where two names share a replacement, the first is restored. They are the same function before Python 3.13.
+# Where two names share a replacement, the first is restored.
 _ORIGINALS = {id(replacement): real for real, replacement in reversed(_FUNCTIONS.values())}
 _searched: dict[str, object] = {}  # the modules by name
 _places: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name that may need replacing

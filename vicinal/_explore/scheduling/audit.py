@@ -55,7 +55,7 @@ def needs_audit(setup: Setup) -> bool:
 
 
 def can_audit() -> bool:
-    """Return False under a profiler written in C, such as cProfile before 3.12, which cannot be restored."""
+    """Return False under a profiler written in C, which `sys.setprofile` cannot restore."""
     profiler = sys.getprofile()
     return profiler is None or callable(profiler)
 

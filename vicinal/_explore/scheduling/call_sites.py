@@ -4,7 +4,6 @@ It also serves to aim stalls, to name the arguments of a replay line, and to tel
 an agent's own calls from those of ``logging`` and the like.
 """
 
-import inspect
 import sys
 from collections.abc import Callable, Collection, Iterator
 from types import FrameType
@@ -78,18 +77,7 @@ def is_outside_program(tools: Collection[str], is_own: Callable[[str, str], bool
 def list_user_scopes() -> list[dict[str, object]]:
     """Return the local and global variables of the user's calling functions, for a failure's replay line."""
     frames = (frame for frame in _agent_frames() if is_user_file(frame.f_code.co_filename))
-    return [scope for frame in frames for scope in (_copy_locals(frame), dict(frame.f_globals))]
-
-
-def _copy_locals(frame: FrameType) -> dict[str, object]:
-    """Return a frame's variables, without keeping alive those that the function deletes later."""
-    variables = dict(frame.f_locals)
-    # Before Python 3.13, a function's frame keeps the snapshot that was read. Empty it, unless a debugger or
-    # the function's own `locals()` uses it. The frame and this call hold two references.
-    is_snapshot = sys.version_info < (3, 13) and frame.f_code.co_flags & inspect.CO_OPTIMIZED
-    if is_snapshot and frame.f_trace is None and sys.getrefcount(frame.f_locals) == 2:
-        frame.f_locals.clear()
-    return variables
+    return [scope for frame in frames for scope in (dict(frame.f_locals), dict(frame.f_globals))]
 
 
 def read_argument(frame: FrameType, name: str) -> object:

@@ -121,14 +121,13 @@ class StruckRun(SeededRun):
 
     def _deliver(self, sender: str, member: Member, payload: bytes, sent: float) -> None:
         self._received = payload
-        SeededRun._deliver(self, sender, member, payload, sent)
+        super()._deliver(sender, member, payload, sent)
         self._received = None
 
     def run_agent(self, incarnation: Incarnation) -> None:
         """Run a step, decide whether a fault follows it, and then send the step's messages."""
         callbacks_before = incarnation.loop.callbacks_run
-        # `super()` is slow in Python 3.11, and this runs in every step.
-        SeededRun.run_agent(self, incarnation)
+        super().run_agent(incarnation)
         if incarnation.loop.callbacks_run == callbacks_before:
             return
         self.steps += 1
@@ -137,7 +136,7 @@ class StruckRun(SeededRun):
             self._react_to_step(incarnation)
         for receiver, payload in self._outbox:
             self._last_send_time = self.clock.now
-            SeededRun.transmit(self, incarnation.id, receiver, payload)
+            super().transmit(incarnation.id, receiver, payload)
         self._outbox.clear()
 
     # Choosing the steps

@@ -4,10 +4,9 @@ import bisect
 import json
 import operator
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Annotated, Literal, NotRequired, TextIO
+from typing import TYPE_CHECKING, Annotated, Literal, NotRequired, TextIO, TypedDict
 
 from pydantic import AwareDatetime, ConfigDict, Field, TypeAdapter, ValidationError, with_config
-from typing_extensions import TypedDict
 
 from vicinal._standing.member.decision import Decision
 from vicinal._standing.service.owner_messages import reject_duplicate_keys

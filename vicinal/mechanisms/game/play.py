@@ -15,7 +15,7 @@ from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.numbers import Matrix
 
 if TYPE_CHECKING:
-    from vicinal.interface.contract import Contract, Outcome, View
+    from vicinal.interface.contract import Contract, Outcome
     from vicinal.interface.learning import Learning
 
 Snapshot = tuple[Matrix, float, bool, int, Any]
@@ -81,7 +81,7 @@ class PlayResult:
     stalled: str | None = None
 
 
-def repeated_play(
+def repeated_play[View](
     contract: Contract[View],
     learning: Learning,
     rest: ConvergenceTest | float,
@@ -180,12 +180,12 @@ def _require_bounded(residual: float) -> None:
         raise Diverged(f"the residual has grown to {residual:g}")
 
 
-def _is_within(distance: float, limit: float, contract: Contract[View], message: Matrix) -> bool:
+def _is_within[View](distance: float, limit: float, contract: Contract[View], message: Matrix) -> bool:
     """Return whether a distance is within a limit, or within the rounding error of a message."""
     return distance <= limit or distance <= ROUNDING * contract.size(message)
 
 
-def _best_response_answer(contract: Contract[View]) -> Answer:
+def _best_response_answer[View](contract: Contract[View]) -> Answer:
     return lambda round_, view: contract.best_response(view)
 
 

@@ -265,7 +265,7 @@ async def test_data_that_arrives_before_the_broker_is_connected_is_passed_on(mon
     has_data = asyncio.Event()
 
     async def connect_late(proxy, client):
-        client._transport.resume_reading()  # as Python 3.11.2 does by itself
+        client._transport.resume_reading()  # as uvloop does by itself
         await has_data.wait()
         await connect(proxy, client)
 
