@@ -1,5 +1,7 @@
 """The bundled averages as protocol functions."""
 
+from dataclasses import replace
+
 import networkx as nx
 import numpy as np
 import pytest
@@ -38,3 +40,34 @@ def test_ratio_averages_on_a_directed_graph(tmp_path):
 def test_what_they_cannot_average_is_refused(tmp_path, protocol, change, error):
     with pytest.raises(vicinal.UserError, match=error):
         vicinal.run(DIRECTED, protocol, **INPUTS | change, out=tmp_path / "run")
+
+
+ALL = [averages.metropolis, averages.ratio, averages.robust_ratio, averages.flow]
+
+
+@pytest.mark.parametrize("average", ALL)
+def test_a_number_gives_a_float_with_the_bits_of_an_entry_of_an_array(average):
+    graph = nx.lollipop_graph(3, 1)
+    options = {"rules": {"rounds": 9}, "links": {"up": 0.6}, "lockstep": True}
+    numbers = vicinal.run(graph, average, private={i: i**3 / 7 for i in graph}, **options).values
+    arrays = vicinal.run(graph, average, private={i: [[i**3 / 7, 1]] for i in graph}, **options).values
+    assert {type(x) for x in numbers.values()} == {float}
+    assert numbers == {i: array[0, 0] for i, array in arrays.items()}
+
+
+@pytest.mark.parametrize("average", ALL)
+@pytest.mark.parametrize("other", [1.0, [1.0], [[1.0], [2.0]]])
+def test_inputs_of_unequal_shapes_fail_the_run(average, other):
+    with pytest.raises(vicinal.RunFailed, match="rejected the message"):
+        vicinal.run([(0, 1)], average, private={0: [1.0, 2.0], 1: other}, rules={"rounds": 2}, lockstep=True)
+
+
+@pytest.mark.parametrize("average", ALL)
+@pytest.mark.parametrize("unit", [1.0, np.ones(2)], ids=["number", "array"])
+def test_they_carry_on_when_a_neighbour_has_returned(average, unit):
+    def crash(config):
+        rounds = 60 if config.agent == 3 else 80
+        return (yield from average(replace(config, contract={"rounds": rounds})))
+
+    private = {i: x * unit for i, x in INPUTS["private"].items()}
+    assert vicinal.run(nx.cycle_graph(4), crash, private=private, expected=3 * unit, lockstep=True).passed

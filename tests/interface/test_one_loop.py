@@ -90,6 +90,35 @@ def test_a_host_group_that_holds_a_whole_island_equals_lockstep(links, monkeypat
         assert getattr(grouped, name) == getattr(alone, name)
 
 
+def look_before_hearing(config):
+    """Return what the validators were shown, in rounds with every sort of body."""
+    shown = []
+
+    def note(body, sender):
+        shown.append(repr((body, sender)))
+        return True
+
+    for body in (1.5, None, [1, [2]], {3: {4}}, np.ones(2)):
+        if config.rules["settles"]:
+            config.all_settled(False)
+        yield Say(body, to=dict.fromkeys(config.neighbours, body), accepts=note, accepts_told=note)
+    return shown
+
+
+@pytest.mark.parametrize(("links", "settles"), [(None, False), (None, True), ({"up": 0.5}, False)])
+def test_validators_leave_a_round_plain_and_see_what_the_general_block_shows(
+    links, settles, monkeypatch, round_kinds
+):
+    graph = nx.Graph([("b", "a"), ("a", (1, 2))])
+    options = {"rules": {"settles": settles}, "links": links, "lockstep": True}
+    in_loop = vicinal.run(graph, look_before_hearing, **options).values
+    assert round_kinds.total() == 5
+    assert None not in round_kinds
+    assert "([1, [2]], (1, 2))" in in_loop["a"]
+    monkeypatch.setattr(registry, "fits_one_loop", lambda configs: False)
+    assert in_loop == vicinal.run(graph, look_before_hearing, **options).values
+
+
 def repeat_with_steady(config):
     """Send one object, first without ``steady``. From round 2 on, the rounds bring no news."""
     skipped = []

@@ -90,6 +90,7 @@ class ActingAgent(LoopAgent):
             None if yielded.record is None else self._measurements.flatten(yielded.record, self.protocol)
         )
         self.stage = ACT_KIND
+        self.validators = None
         self._waited = 0
         return True
 

@@ -88,8 +88,8 @@ class MessageTranslator:
                 body,
                 direct or {},
                 say.kind,
-                say.accepts and partial(self._validate, say.accepts),
-                say.accepts_told and partial(self._validate, say.accepts_told),
+                self.translate_validator(say.accepts),
+                self.translate_validator(say.accepts_told),
                 say.report,
                 say.record,
                 snapshot,
@@ -98,6 +98,10 @@ class MessageTranslator:
                 say.takes,
             )
         return self.settling.attach(say) if self.settling else say
+
+    def translate_validator(self, accepts: Accepts | None) -> Accepts | None:
+        """Return a function's validator in the form that takes packed bodies, and ids."""
+        return None if accepts is None else partial(self._validate, accepts)
 
     def show(self, heard: Heard) -> Heard:
         """Do as ``copy_received``, and put nodes in place of the senders' ids."""

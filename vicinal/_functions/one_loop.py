@@ -1,6 +1,6 @@
 """Step the agents of a protocol function in lockstep, and choose between two kinds of round.
 
-In a *plain* round, no message has a kind, a validator or ``steady``, and all agents or none are inside
+In a *plain* round, no message has a kind or ``steady``, and all agents or none are inside
 ``all_settled``, after the same calls. Each body is then inspected once, at its sender, and handed to its
 receivers by node. Any other round is left to ``BlockMembers``, with the same agents. Both kinds must give the
 same values, counts, records, notices and errors. ``loop_world`` describes the plain rounds of a world.
@@ -93,7 +93,10 @@ class _LoopMembers(BlockMembers):
         protocols: Mapping[AgentId, Any] = self._protocols
         results = {}
         next_says = {}
+        running = self._island.running
         for i in self._says:
+            if (validators := running[i].validators) is not None:
+                running[i].validate_mail(validators)
             try:
                 next_says[i] = protocols[i].send(None)
             except StopIteration as stop:
