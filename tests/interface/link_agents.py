@@ -41,3 +41,13 @@ def track_gradient(config):
         tracker = mixed[1] + a * (new - x)
         x = new
     return x
+
+
+def note_presence(config):
+    """Return for each round whether the agent was present, whom it could reach, and whom it heard."""
+    log = []
+    for step in range(config.rules["rounds"]):
+        is_present, reachable = config.present, config.reachable
+        heard = yield Say(step, record={"step": step})
+        log.append((is_present, reachable, tuple(heard.broadcasts)))
+    return log

@@ -49,8 +49,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--what",
         action="append",
         metavar="WHAT,...",
-        help="panels to draw: outcome, convergence, messages, graph, rounds_to_tolerance, or a quantity of "
-        "the run, such as prices, allocations, taxes, residuals or loads (default: an overview)",
+        help="panels to draw: outcome, convergence, messages, graph, rounds_to_tolerance, presence, or a "
+        "quantity of the run, such as prices, allocations, taxes, residuals or loads "
+        "(default: an overview)",
     )
     parser.add_argument(
         "--x",

@@ -17,6 +17,7 @@ import numpy as np
 
 from vicinal.node._user_code.nodes import Nodes
 from vicinal.node._user_code.own_graph import read_edges
+from vicinal.node.protocol._rules.churn import Churn, Presence, find_churn
 from vicinal.node.protocol._rules.world import ACTING_KINDS, find_world
 
 if TYPE_CHECKING:
@@ -152,7 +153,7 @@ class LinkSchedules:
 
 class EdgeSwitches:
     """Whether some edges are up. Agents that one thread steps together can share the table, and each edge
-    is then drawn once in a round.
+    is then drawn once in a round. Under churn, an edge also needs both of its ends.
     """
 
     def __init__(self) -> None:
@@ -161,8 +162,22 @@ class EdgeSwitches:
         self._edges: list[tuple[blake2b | None, Any]] = []
         self._round = 0
         self._states: list[bool] = []
+        # Only under churn: each agent's place, the presences by place, and the places of each edge's ends.
+        self._places: dict[AgentId, int] = {}
+        self._presences: list[Presence] = []
+        self._ends: list[tuple[int, int]] = []
+        self._are_present: list[bool] = []  # in the round of the states
 
-    def add(self, seed: int, ends: tuple[AgentId, AgentId], settings: _LinkSettings) -> int:
+    def find_presence(self, churn: Churn, agent: AgentId) -> Presence:
+        """Return an agent's presence, which all its edges share."""
+        if agent not in self._places:
+            self._places[agent] = len(self._presences)
+            self._presences.append(Presence(churn, agent))
+        return self._presences[self._places[agent]]
+
+    def add(
+        self, seed: int, ends: tuple[AgentId, AgentId], settings: _LinkSettings, churn: Churn | None
+    ) -> int:
         """Enter an edge unless it is known, and return its index. Both directions share the draw."""
         edge = f"{seed}/{min(ends)}/{max(ends)}"
         up = settings.up if "up" in settings.active_keys else (True,)
@@ -173,6 +188,10 @@ class EdgeSwitches:
             self._edges.append((None, up))
         else:
             self._edges.append((_start_draws(f"up/{edge}"), _find_draw_limit(up)))
+        if churn is not None:
+            for agent in ends:
+                self.find_presence(churn, agent)
+            self._ends.append((self._places[ends[0]], self._places[ends[1]]))
         return index
 
     def list_states(self, round_: int) -> list[bool]:
@@ -180,17 +199,24 @@ class EdgeSwitches:
         if round_ != self._round:
             self._round = round_
             self._states = []
+            self._are_present = []
         states = self._states
         if len(states) == len(self._edges):
             return states
         digits = b"%d" % round_
-        for start, rule in self._edges[len(states) :]:
+        known = len(states)
+        for start, rule in self._edges[known:]:
             if start is None:
                 states.append(bool(rule[round_ % len(rule)]))
             else:
                 draw = start.copy()
                 draw.update(digits)
                 states.append(draw.digest() < rule)
+        are_present = self._are_present
+        are_present += [presence.is_present(round_) for presence in self._presences[len(are_present) :]]
+        for index, (one_end, other_end) in enumerate(self._ends[known:], known):
+            if not (are_present[one_end] and are_present[other_end]):
+                states[index] = False
         return states
 
 
@@ -200,7 +226,8 @@ class AgentLinks:
     Attributes:
         acting_kinds: those of the rounds that a world takes, if there is one. The links then stand still.
         spare: the kinds of message that the schedules do not apply to, including those.
-        active_keys: those that make any of its links differ from a perfect one.
+        active_keys: those that make any of its links differ from a perfect one. Churn counts as ``up``.
+        presence: the agent's own, or None without churn.
         switches: the table of the edges that ``in_switches`` and ``out_switches`` point into.
     """
 
@@ -216,6 +243,11 @@ class AgentLinks:
         self._out_settings = _read_settings(config, self._nodes, "out", config.heard_by)
         distinct = {*self._in_settings.values(), *self._out_settings.values()}
         self.active_keys = frozenset(key for settings in distinct for key in settings.active_keys)
+        self._churn = find_churn(config.rules["links"], config.seed)
+        self.presence: Presence | None = None
+        if self._churn is not None:
+            self.presence = switches.find_presence(self._churn, config.agent)
+            self.active_keys |= {"up"}
 
     @cached_property
     def incoming(self) -> LinkSchedules:
@@ -269,7 +301,8 @@ class AgentLinks:
 
     def _add_switches(self, settings: Mapping[Any, _LinkSettings]) -> dict[Any, int]:
         ids = self._nodes.ids
-        return {j: self.switches.add(self._seed, (ids[j], self._agent), x) for j, x in settings.items()}
+        add = self.switches.add
+        return {j: add(self._seed, (ids[j], self._agent), x, self._churn) for j, x in settings.items()}
 
 
 def _read_settings(

@@ -20,6 +20,7 @@ from vicinal._results.judge.node_keys import (
     replace_ids,
 )
 from vicinal._results.judge.outcome_table import build_outcome_table, describe_columns, describe_outcome
+from vicinal._results.judge.presence import list_present_nodes
 from vicinal._results.judge.reported_outcomes import (
     MISREPORTED_OUTCOME,
     can_recompute_outcome,
@@ -156,6 +157,8 @@ class Result(RunStatistics):
             of these include the passes in which a loop waits for ``all_settled``. Async agents have
             ``sent_messages`` too, without those that an agent sends to itself.
         lost_messages: with ``links``, the messages that were lost on their way to a running agent.
+        present: for each round of your function, the set of the nodes that were present. Under
+            ``links.churn``, it agrees with ``config.present``. The rounds that a world takes do not count.
         rounds_without_waits: with ``all_settled``, the ``rounds`` less those from each call at which all
             conditions held to its True. It is None if a loop ended without True, as at a limit, or if a
             condition turned false again before the True.
@@ -379,6 +382,8 @@ class Result(RunStatistics):
             raise AttributeError(name)
         if not name.startswith("_") and has_strategies(self, name):
             return _show_by_node(self, name, read_strategies(self._by_id, name))
+        if name == "present" and self.mechanism == "protocol":
+            return list_present_nodes(self)
         if name in _SENT and self.mechanism == "protocol":
             if self.run_dir is None or (costs := read_total_costs(Path(self.run_dir))) is None:
                 in_sweep = f"a sweep has the column {name.replace('_', '.')} instead"
@@ -462,7 +467,9 @@ class Result(RunStatistics):
         sent = (
             _SENT if self.mechanism == "protocol" and self.run_dir and has_costs(Path(self.run_dir)) else ()
         )
-        members = object.__dir__(self)
+        members = [*object.__dir__(self)]
+        if self.mechanism == "protocol":
+            members.append("present")
         return sorted({*members, *self.numbers, *sent, *list_strategy_names(self)})
 
     @property

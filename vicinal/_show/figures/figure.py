@@ -43,6 +43,7 @@ from vicinal._show.figures.layout import MARGIN, fit_texts, measure_legend
 from vicinal._show.figures.node_states import list_state_keys
 from vicinal._show.figures.partitions import shade_partitions
 from vicinal._show.figures.period_charts import draw_period_chart, list_period_charts
+from vicinal._show.figures.presence_panel import PRESENCE_PANEL, draw_presence, find_absences
 from vicinal._show.figures.round_axis import mixes_clocks, share_round_axis
 from vicinal._show.figures.rounds_panel import (
     ROUNDS_PANEL,
@@ -185,7 +186,7 @@ def default_panel_names(
         keys = overview_panel_names(runs[0])
         if outcome and "allocations" in keys and len(series_by_key(runs[0], "allocations")) > MAX_GOODS:
             keys = tuple(key for key in keys if key != "allocations")
-        return [*outcome, *keys]
+        return [*outcome, *keys, *([PRESENCE_PANEL] if find_absences(runs[0]) else [])]
     return _comparison_panel_names(runs, outcome)
 
 
@@ -608,6 +609,8 @@ def require_drawable_panel(name: str, runs: Sequence[PlottedRun] = ()) -> None:
         available[ROUNDS_PANEL] = None
     if _is_one_game(runs):
         available["stages"] = None
+    if any(map(find_absences, runs)):
+        available[PRESENCE_PANEL] = None
     charts = [chart for run in runs for chart in list_period_charts(run)]
     available |= dict.fromkeys(chart.key for chart in charts)
     selectors = dict.fromkeys(chart.selector for chart in charts)
@@ -635,6 +638,8 @@ def _panels_for_name(runs: Sequence[PlottedRun], name: str, options: _PanelOptio
         return [_graph_panel(runs, options.nodes, options.width)]
     if name == ROUNDS_PANEL and any(ROUNDS_PANEL in run.result.numbers for run in runs):
         return [_rounds_panel(runs)]
+    if name == PRESENCE_PANEL and (panels := _presence_panels(runs, options.agents)):
+        return panels
     if name in list_state_keys(runs):  # the states have no curves
         return [_graph_panel(runs, name, options.width)]
     return _period_panels(runs, name, options.agents) or _quantity_panels(runs, name, options)
@@ -698,6 +703,17 @@ def _rounds_panel(runs: Sequence[PlottedRun]) -> FigurePanel:
         False,
         from_record=True,
     )
+
+
+def _presence_panels(runs: Sequence[PlottedRun], agents: Sequence[str]) -> list[FigurePanel]:
+    """Return a panel for each run that has churn."""
+    panels = []
+    for run in runs:
+        if absences := find_absences(run):
+            title = f"{run.label}: absent agents" if len(runs) > 1 else "Absent agents"
+            draw = partial(draw_presence, run, absences, agents)
+            panels.append(FigurePanel(title, _FLAT, True, draw, of_agents=False))
+    return panels
 
 
 def _graph_panel(runs: Sequence[PlottedRun], nodes: str, width: float) -> FigurePanel:

@@ -107,8 +107,8 @@ def plot(
     Args:
         runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them. If a
             label has a sequence of runs, such as one per seed, their median is drawn inside their range.
-        what: the panels: ``outcome``, ``convergence``, ``graph``, ``messages``, ``rounds_to_tolerance``
-            or a quantity such as ``allocations``. The default is an overview.
+        what: the panels: ``outcome``, ``convergence``, ``graph``, ``messages``, ``rounds_to_tolerance``,
+            ``presence`` under churn, or a quantity such as ``allocations``. The default is an overview.
         ax: matplotlib axes on which to draw a single panel. By default a new figure is created. Give
             their figure ``layout="constrained"``, so that it makes room for the labels beside them. If axes
             are shared, the panel that you draw last sets their horizontal range and vertical scale.

@@ -7,6 +7,8 @@ import json
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 if TYPE_CHECKING:
     from vicinal._show.page.frames import FrameBuffer
     from vicinal._show.page.run_follower import RunFollower
@@ -118,6 +120,7 @@ class UpdateBroadcaster:
                 "end": end,
                 "data": base64.b64encode(frames.encode_range(begin, end)).decode(),
                 "ranges": frames.encode_extremes(begin, end),
+                **_list_absent_agents(follower, begin, end),
             }
         elif not update:
             return ""
@@ -138,9 +141,23 @@ def frame_bounds(frames: FrameBuffer) -> dict[str, object]:
         **({"held": True} if frames.has_held_errors else {}),
         "began": frames.began or 0.0,
         "epoch": frames.epoch,
-        "round": int(frames.latest.max(initial=frames.blank_rounds - 1)) - frames.lead,
+        "round": _find_newest_round(frames),
         **({"lead": frames.lead} if frames.lead else {}),
     }
+
+
+def _find_newest_round(frames: FrameBuffer) -> int:
+    return int(frames.latest.max(initial=frames.blank_rounds - 1)) - frames.lead
+
+
+def _list_absent_agents(follower: RunFollower, begin: int, end: int) -> dict[str, object]:
+    """Under churn, return for each of these frames the indices of the agents absent in its last round."""
+    if follower.absences is None:
+        return {}
+    frames = follower.frames
+    rounds = np.arange(begin + 1, end + 1) * frames.stride - 1 - frames.lead
+    is_absent = follower.absences.tabulate(frames.agents, rounds.clip(max=_find_newest_round(frames)))
+    return {"absent": [np.flatnonzero(column).tolist() for column in is_absent.T]}
 
 
 def initial_page_data(follower: RunFollower) -> dict[str, object]:
@@ -170,6 +187,7 @@ def encode_frames(follower: RunFollower) -> bytes:
     ranges = frames.encode_extremes(0, frames.used)
     fields = {**frame_bounds(frames), "capacity": frames.capacity, "thresholds": thresholds, "ranges": ranges}
     fields["omitted"] = frames.describe_omitted()
+    fields |= _list_absent_agents(follower, 0, frames.used)
     header = json.dumps(fields, allow_nan=False).encode()
     header += b" " * (-(len(header) + 4) % 4)  # align the float32 data to 4 bytes
     return len(header).to_bytes(4, "little") + header + frames.encode_range(0, frames.used)

@@ -27,6 +27,7 @@ from vicinal._results.record.measurements.start_rows import prepend_start, read_
 from vicinal._results.record.run_files.message_diagram import DiagramEvent, locate_cause, read_diagram
 from vicinal._results.record.run_files.series import read_series
 from vicinal._results.record.run_files.timeline import read_virtual_start
+from vicinal._show.absent_agents import AbsentAgents, find_absent_agents
 from vicinal._show.figures.convergence import find_curve_tolerance
 from vicinal._show.figures.plotted_run import lacks_return_rounds
 from vicinal._show.page import result_summary
@@ -95,6 +96,7 @@ class RunFollower:
         result: the result as an object, if there is one.
         links: link loads and prices (``result_summary.link_loads_and_prices``), available once the run has
             ended.
+        absences: who is absent under churn, if that is known.
         version: incremented on every change except changes to the frames.
         rejected: counts of dropped messages by kind.
         connected: whether the broker connection is up.
@@ -105,6 +107,7 @@ class RunFollower:
         self.outcome: dict[str, Any] | None = None
         self.result: Result | None = None
         self.links: list[dict[str, Any]] = []
+        self.absences: AbsentAgents | None = None
         self._result_summary: dict[str, Any] = {}
         self._diagram: list[DiagramEvent] = []
         self._series_note = ""
@@ -152,6 +155,7 @@ class RunFollower:
         """
         self.outcome, self.result = outcome, scenes.result_from_outcome(self.scene, outcome)
         self._result_summary = self._summarise(self.result) if self.result is not None else {}
+        self.absences = find_absent_agents(self.scene.loaded, self.scene.run_dir if self.result else None)
         if "series" in self.scene.meta and (series := read_series(self.scene.run_dir)):
             setbacks = series.describe_setbacks() or "all seeds have passed"
             self._series_note = f"This is seed {self.scene.meta['seed']} of a series; {setbacks}"

@@ -76,7 +76,8 @@ class RunTrace:
         """Read the trace of a finished or unfinished run.
 
         ``with_absent_edges`` adds an event ``absent`` for each agent and round, with the out-neighbours that
-        ``links.up`` has cut off. The file lacks these, because they follow from the seed.
+        ``links.up`` or churn has cut off, and whether the agent itself is absent. The file lacks these,
+        because they follow from the seed.
         """
         trace = cls((), loaded.nodes or {i: i for i in loaded.agents}, loaded._has_async_agents)
         trace._directory = directory
@@ -167,9 +168,13 @@ class RunTrace:
         if not (arrivals := self._link_arrivals):
             return
         arrivals.add_round(agent, epoch, round_, kind)
-        links = self._switching_links.get(agent)
-        if links and (absent := links.list_down(arrivals.count_round(agent, epoch, int(round_)), kind)):
-            self._traced.append([agent, epoch, round_, "absent", absent])
+        if (links := self._switching_links.get(agent)) is None:
+            return
+        own_round = arrivals.count_round(agent, epoch, int(round_))
+        down = links.list_down(own_round, kind)
+        is_absent = links.presence is not None and not links.presence.is_present(own_round)
+        if down or is_absent:
+            self._traced.append([agent, epoch, round_, "absent", down, is_absent])
 
     def _order_events(self) -> None:
         if self.is_timed:

@@ -29,6 +29,7 @@ export class Data {
     this.began = 0;
     this.thresholds = [];
     this.outages = []; // from `listOutages`, in Unix seconds
+    this.absent = []; // under churn, the agents that are absent in each frame's last round
     this.watchers = []; // called with (begin, end) when these frames have changed
   }
 
@@ -42,6 +43,7 @@ export class Data {
     this.generation = head.generation;
     this.names = head.names;
     this.omitted = head.omitted;
+    this.absent = head.absent ?? [];
     this.series = new Map(this.names.map((name) => [name, this._empty()]));
     this.times = this._empty();
     this._bounds(head);
@@ -60,6 +62,7 @@ export class Data {
     this._bounds(news);
     this._place(decode(news.data), news.begin, news.end);
     this._placeRanges(news.ranges, news.begin, news.end);
+    news.absent?.forEach((agents, k) => (this.absent[news.begin + k] = agents));
     this._tell(begin, news.end);
     return true;
   }

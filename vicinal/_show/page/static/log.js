@@ -89,7 +89,7 @@ export class Log {
   }
 
   describeRow(row) {
-    if (row.links) return [this.describeAbsentEdges(row.links.filter(([from, to]) => concerns(this.chosen, { from, to })))];
+    if (row.links) return [this.describeAbsences(row)];
     if (row.agent === undefined) return [row.text];
     const who = element("b", this.name(row.agent));
     switch (row.type) {
@@ -107,8 +107,12 @@ export class Log {
     return shortText(text, Math.max(DIGITS, this.steps.digitsOf(name)));
   }
 
-  describeAbsentEdges(links) {
-    return `absent, so nothing is sent on: ${clip(nameLinks(links, this.names), MAX_EDGES_TEXT)}`;
+  describeAbsences({ links, agents }) {
+    const shown = links.filter(([from, to]) => concerns(this.chosen, { from, to }));
+    const edges = `so nothing is sent on: ${clip(nameLinks(shown, this.names), MAX_EDGES_TEXT)}`;
+    if (agents.length === 0) return `absent, ${edges}`;
+    const names = clip(agents.map((i) => this.names[i]).join(", "), MAX_EDGES_TEXT);
+    return `${names} ${agents.length > 1 ? "are" : "is"} absent${shown.length ? `, ${edges}` : ""}`;
   }
 
   describeState(row) {

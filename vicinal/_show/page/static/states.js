@@ -12,6 +12,7 @@ export const STATES = {
   failed: { title: "failed", variable: "down", hollow: false },
   aborted: { title: "ended", variable: "unknown", hollow: false },
   unheard: { title: "not known", variable: "unknown", hollow: true },
+  absent: { title: "absent", variable: "unknown", hollow: true }, // under churn; its function still runs
   left: { title: "left", variable: "unknown", hollow: true, sign: "–" },
   stopped: { title: "stopped", variable: "down", hollow: true, sign: "cross" },
   down: { title: "down", variable: "down", hollow: true, sign: "cross" },
@@ -87,6 +88,7 @@ export function statesAt(data, sketch, frame, { newest, away, unrecorded, names 
   if (endStates) return endStates.map((state, i) => (state === "failed" ? state : away.get(i) ?? state));
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
+  const absent = new Set(data.absent[frame]);
   const over = !sketch.live && !hasBrokenOff(sketch);
   const ended = over && frame === data.last;
   // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
@@ -95,6 +97,7 @@ export function statesAt(data, sketch, frame, { newest, away, unrecorded, names 
     const heard = newest ? sketch.states[i] : "-";
     if (away.has(i)) return away.get(i);
     if (heard === "x") return "down";
+    if (absent.has(i)) return "absent";
     if (data.tick && "dg".includes(heard)) return "done";
     if (!Number.isNaN(time)) {
       const limit = data.thresholds[i] ?? null;

@@ -103,7 +103,7 @@ export class Steps {
     else if (agent === undefined) return;
     else if (what === "start") this.addStart(place);
     else if (what === "state") this.addState(place, new Map(Object.entries(rest[0])));
-    else if (what === "absent") this.addAbsentEdges(place, rest[0]);
+    else if (what === "absent") this.addAbsentEdges(place, ...rest);
     else if (what === "send") this.addSent(place, ...rest);
     else this.addFate(place, what, ...rest);
   }
@@ -180,14 +180,22 @@ export class Steps {
     }
   }
 
-  // One row of a round lists all its absent `links`, each from a sender to a receiver.
-  addAbsentEdges(place, receivers) {
+  // One row of a round lists all its absent `links`, each from a sender to a receiver, and its absent `agents`.
+  addAbsentEdges(place, receivers, isAbsent) {
     const links = receivers.filter((id) => this.index.has(id)).map((id) => [place.agent, this.index.get(id)]);
-    this.addRow(place, { type: "absent", links });
+    this.addRow(place, { type: "absent", links, agents: isAbsent ? [place.agent] : [] });
     const { rows } = this.list.at(-1);
-    if (rows.length > 1 && rows[0].type === "absent") rows[0].links.push(...rows.pop().links);
-    else rows.unshift(rows.pop());
+    const row = rows.pop();
+    if (rows[0]?.type === "absent") {
+      rows[0].links.push(...row.links);
+      rows[0].agents.push(...row.agents);
+    } else rows.unshift(row);
     this.hasAbsentEdges = true;
+  }
+
+  listAbsentAgents(k) {
+    const [row] = this.list[k].rows;
+    return row?.type === "absent" ? row.agents : [];
   }
 
   listAbsentLinks(k) {

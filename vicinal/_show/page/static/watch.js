@@ -275,6 +275,7 @@ export class Watch {
     this.part("count").textContent = `step ${k + 1} of ${steps.list.length}`;
     const agents = this.run.ids.map((_, i) => steps.agentAt(i, k));
     const { away, cuts } = outagesWithin(this.isAfterCut ? [] : steps.outages, k);
+    for (const i of steps.listAbsentAgents(k)) if (!away.has(i)) away.set(i, "absent");
     const states = agents.map(({ status }, i) => {
       const ending = this.endingOf(i);
       if (ending === "failed") return ending;
@@ -306,12 +307,16 @@ export class Watch {
   correctStates(states) {
     const { steps, step } = this;
     const hasAllReturns = !steps.timed && steps.list.at(-1)?.isResult && step < steps.last;
+    const absent = new Set(step in steps.list ? steps.listAbsentAgents(step) : []);
     return states.map((state, i) => {
       const traced = steps.agentAt(i, step);
       const ending = this.endingOf(i);
       if (ending === "failed") return ending;
       if (traced.status === "done" && (steps.timed || hasAllReturns)) return "done";
       if (ending && !STATES[state].sign) return ending;
+      // The frame holds the values of the round before the step's.
+      if (absent.has(i) && !STATES[state].sign) return "absent";
+      if (state === "absent" && !this.isAfterCut) return steps.list[step]?.isResult ? "done" : "playing";
       if (state === "unknown" && traced.state.size > 0) return "playing"; // infinity leaves no measurement
       if (["failed", "aborted"].includes(state) && step < steps.last) return "playing";
       return hasAllReturns && state === "done" ? "playing" : state;
