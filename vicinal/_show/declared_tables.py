@@ -63,7 +63,7 @@ def read_table(result: Result, name: str) -> dict[str, list[object]]:
 def _name_agent(column: str, labels: Mapping[str, str]) -> str:
     """Replace the agent's id in a column name such as ``use.ID`` or ``use.ID.vehicle``."""
     kind, *rest = column.split(".")
-    if not rest or kind not in ("use", "stored", "temperature"):
+    if not rest or kind not in ("use", "energy", "stored", "temperature"):
         return column
     return ".".join([kind, labels.get(rest[0], rest[0]), *rest[1:]])
 
@@ -96,6 +96,8 @@ def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]
     table, scales = read_table(result, name), result.numbers.get("column_scales", {}).get(name, {})
     if name == "equilibrium" and tuple(table) == _EQUILIBRIUM_COLUMNS:
         table = _merge_actions(table)
+    if name == "periods" and len(set(table.get("hours", ()))) == 1:
+        del table["hours"]  # a terminal has room for few columns
     numbers = {column: [x for x in cells if isinstance(x, float)] for column, cells in table.items()}
     columns = []
     for column, cells in table.items():

@@ -54,7 +54,7 @@ def test_a_solver_that_shrinks_the_bounds_fails_the_run(bounds, monkeypatch):
     ],
 )
 def test_only_the_multipliers_of_an_optimum_prove_it(price, output, multipliers, is_proved):
-    program = DEVICE_BUILDERS["generator"](1, 1.0, high=4.0, quadratic=1.0)
+    program = DEVICE_BUILDERS["generator"](1, np.ones(1), high=4.0, quadratic=1.0)
     flaw = find_unmet_condition(
         "a", program, np.array([price]), np.array([output]), np.array(multipliers), 0.0
     )
@@ -73,7 +73,7 @@ def test_only_the_multipliers_of_an_optimum_prove_it(price, output, multipliers,
     ],
 )
 def test_the_multipliers_of_a_cone_must_lie_in_its_dual(cone, z, multipliers, is_proved):
-    program = DEVICE_BUILDERS["program"](1, 1.0, q=[-1.0], U=[[1.0]], **cone)
+    program = DEVICE_BUILDERS["program"](1, np.ones(1), q=[-1.0], U=[[1.0]], **cone)
     flaw = find_unmet_condition("a", program, np.zeros(1), np.array([z]), np.array(multipliers), 0.0)
     assert (flaw is None) == is_proved
 

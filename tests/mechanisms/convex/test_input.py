@@ -21,7 +21,7 @@ PUMP = {"device": "heat-pump", "power": 1, "cop": 3, "resistance": 1, "capacitan
 @pytest.mark.parametrize(
     ("key", "value", "message"),
     [
-        ("agents.car.energy", 15, "at most 14, which 2 periods at power 7"),
+        ("agents.car.energy", 15, "at most 14, which 2 hours at power 7"),
         ("agents.car.depart", 4, "begin it at noon"),
         ("agents.car.depart", 0, "begin it at noon"),
         ("agents.car.efficiency", 92, "(0, 1]"),

@@ -202,7 +202,7 @@ def test_a_tie_between_prices_stays_quiet(rule):
 
 def test_a_vehicle_shows_the_error_of_a_price_but_not_a_common_shift():
     # It charges 1 in each of two periods, and could move either way. So both must have the same price.
-    program = DEVICE_BUILDERS["vehicle"](2, 1.0, energy=2.0, power=2.0)
+    program = DEVICE_BUILDERS["vehicle"](2, np.ones(2), energy=2.0, power=2.0)
     optimum = AgentOptimum(program, np.ones(2), np.array([3.0, 3.0]), np.zeros(4), 1.0)
     assert optimum.measure_price_error(np.array([4.0, 6.0]), negligible=0.0) == pytest.approx([-1, 1])
     assert optimum.measure_price_error(np.array([5.0, 5.0]), negligible=0.0) == pytest.approx([0, 0])

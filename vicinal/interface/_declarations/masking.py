@@ -1,6 +1,7 @@
 """What a mechanism declares in order to support ``privacy.sums = "masked"``."""
 
 from collections.abc import Collection, Mapping
+from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, invalid
@@ -11,6 +12,9 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 BECAUSE_MASKED = 'because privacy.sums = "masked"'
+# While an environment expands its section, whether the scenario asks for masked sums. The hook
+# ``expand_section`` is public, and sees no other section.
+ARE_SUMS_MASKED: ContextVar[bool] = ContextVar("are_sums_masked", default=False)
 
 
 class MaskingSupport:

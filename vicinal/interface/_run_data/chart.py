@@ -14,6 +14,7 @@ class PeriodChart:
         subject: if not empty, the chart is about this one item and is drawn only on request.
         colours: stacked label -> position in the palette, so that a label keeps its colour across charts.
         times: the label of each period's start, if the periods have times.
+        widths: the relative length of each period. By default they are equal.
     """
 
     key: str
@@ -24,6 +25,7 @@ class PeriodChart:
     subject: str = ""
     colours: dict[str, int] = field(default_factory=dict)
     times: list[str] = field(default_factory=list)
+    widths: list[float] = field(default_factory=list)
 
     @property
     def selector(self) -> str:

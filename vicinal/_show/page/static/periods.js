@@ -3,6 +3,7 @@
 const COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#888888"];
 const DASHES = ["none", "6 3", "2 3"];
 const LEFT = 56, RIGHT = 400, TOP = 26, BOTTOM = 170;
+const ROUNDING = 1e-6; // of a sum of widths, as a share of the largest
 
 export function showPeriodCharts(box, charts) {
   box.querySelector(".periods")?.remove();
@@ -36,7 +37,7 @@ function shape(name, attributes, text = "") {
   return made;
 }
 
-function draw({ title, unit, stacked, lines, colours = {}, times = [] }) {
+function draw({ title, unit, stacked, lines, colours = {}, times = [], widths = [] }) {
   const periods = Object.values(lines)[0].length;
   const above = Array(periods).fill(0), below = Array(periods).fill(0);
   const layers = Object.entries(stacked).map(([name, values]) => [name, values.map((value, t) => {
@@ -45,7 +46,9 @@ function draw({ title, unit, stacked, lines, colours = {}, times = [] }) {
   })]);
   const all = [above, below, ...Object.values(lines)].flat();
   const low = Math.min(...all), high = Math.max(...all);
-  const x = (t) => LEFT + (RIGHT - LEFT) * t / periods;
+  const edges = [0];
+  for (let t = 0; t < periods; t++) edges.push(edges[t] + (widths[t] ?? 1));
+  const x = (t) => LEFT + (RIGHT - LEFT) * edges[t] / edges[periods];
   const y = (value) => BOTTOM - (BOTTOM - TOP) * (value - low) / (high - low || 1);
   const svg = shape("svg", { viewBox: "0 0 530 205", role: "img", "aria-label": title, "font-size": 11, fill: "currentColor" });
   const label = (left, top, text, anchor = "start") => svg.append(shape("text", { x: left, y: top, "text-anchor": anchor }, text));
@@ -68,9 +71,14 @@ function draw({ title, unit, stacked, lines, colours = {}, times = [] }) {
   for (const value of [low, Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2, high]) {
     label(LEFT - 6, y(value) + 4, Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3)), "end");
   }
-  for (let t = 0; t < periods; t += Math.ceil(periods / (times[0]?.length > 5 ? 4 : 8))) {
-    label(x(times.length ? t : t + 0.5), BOTTOM + 14, times[t] ?? t, "middle");
+  // A whole number of the longest periods leads from one full hour to another.
+  const longest = widths.length ? Math.max(...widths) : 1;
+  const distance = longest * Math.ceil(edges[periods] / longest / (times[0]?.length > 5 ? 4 : 8) - ROUNDING);
+  for (let t = 0, next = 0; t < periods; t++) {
+    if (edges[t] < next - ROUNDING * longest) continue;
+    label(times.length ? x(t) : (x(t) + x(t + 1)) / 2, BOTTOM + 14, times[t] ?? t, "middle");
+    next = edges[t] + distance;
   }
-  label(x(periods / 2), BOTTOM + 28, times.length ? "time" : "period", "middle");
+  label((LEFT + RIGHT) / 2, BOTTOM + 28, times.length ? "time" : "period", "middle");
   return svg;
 }

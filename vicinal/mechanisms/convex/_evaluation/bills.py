@@ -6,11 +6,15 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
-from vicinal.mechanisms.convex._evaluation.spare_power import compute_tariff_cost, find_spare_power
+from vicinal.mechanisms.convex._evaluation.period_times import format_period_starts
+from vicinal.mechanisms.convex._evaluation.spare_power import (
+    compute_tariff_cost,
+    find_spare_power,
+    list_spare_powers,
+)
 from vicinal.mechanisms.convex._protocol.batteries import locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
-from vicinal.mechanisms.convex._protocol.device_programs import list_devices, split_variables
+from vicinal.mechanisms.convex._protocol.device_programs import list_devices, list_hours, split_variables
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
@@ -18,6 +22,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
 
 _NEGLIGIBLE_SHORTFALL = 1e-4  # rounding may withhold this fraction of a need, to keep the plan feasible
+_LATER_COLUMNS = ("energy.", "stored.", "temperature.")
 
 
 def tabulate_bills_and_periods(
@@ -33,8 +38,8 @@ def tabulate_bills_and_periods(
     """
     private = typed_inputs(game.private)
     common = next(iter(private.values()))
-    hours, periods = common["hours"], common["periods"]
-    times = period_start_times(game.rules)
+    hours, periods = list_hours(common), common["periods"]
+    times = format_period_starts(game.rules)
     tariff = broadcast_to_vector(common["tariff"], periods)
     export = broadcast_to_vector(common.get("export_price", tariff), periods)
     uses = {i: np.array(results[i]["allocation"]) for i in sorted(results)}
@@ -43,8 +48,8 @@ def tabulate_bills_and_periods(
     for agent, use in drawn.items():
         cost, tax = compute_tariff_cost(private[agent], use), results[agent]["tax"]
         bills[agent] = {
-            "bought": hours * float(use.clip(0).sum()),
-            "sold": hours * float((-use).clip(0).sum()),
+            "bought": float((hours * use.clip(0)).sum()),
+            "sold": float((hours * (-use).clip(0)).sum()),
             "tariff_cost": cost,
             "congestion_payment": tax,
             "total": cost + tax,
@@ -55,36 +60,32 @@ def tabulate_bills_and_periods(
         bills = {i: bill | {"missing": missing[i]} for i, bill in bills.items()}
     power = largest_entry(np.abs([*uses.values()]), np.abs([*loads.values()]))
     price = largest_entry(np.abs([tariff, export]), np.abs([*prices.values()]))
-    columns = {"tariff": (tariff, price)}
+    columns = {"hours": (hours, largest_entry(hours)), "tariff": (tariff, price)}
     for name, bounds in sorted(typed_rules(game.rules)["limits"].items()):
         columns[f"load.{name}"] = np.array(loads[name]), power
         columns[f"price.{name}"] = np.array(prices[name]), price
         columns |= {f"{side}.{name}": (broadcast_to_vector(x, periods), power) for side, x in bounds.items()}
     if "export_price" in common:
         columns["export_price"] = export, price
-    columns |= {"bought": (bought, power * hours), "sold": (sold, power * hours)}
+    scales = {"use": power, "energy": power * largest_entry(hours)}
+    columns |= {"bought": (bought, scales["energy"]), "sold": (sold, scales["energy"])}
     for agent, use in uses.items():
         columns[f"use.{agent}"] = use, power
         columns |= {
-            name: (values, power if name.startswith("use.") else largest_entry(np.abs(values)))
-            for name, values in _tabulate_devices(
-                agent, private[agent], np.array(results[agent]["variables"])
-            )
+            name: (values, scales.get(name.partition(".")[0], largest_entry(np.abs(values))))
+            for name, values in _tabulate_devices(agent, private[agent], results[agent])
         }
-    # Keep the uses together, before the states.
-    columns = dict(sorted(columns.items(), key=lambda item: item[0].startswith(("stored.", "temperature."))))
+    # Keep the uses together, before the energies and states.
+    columns = dict(sorted(columns.items(), key=lambda item: item[0].startswith(_LATER_COLUMNS)))
     energy = max(max(bill["bought"], bill["sold"]) for bill in bills.values())
     money = max(abs(bill[key]) for bill in bills.values() for key in ("tariff_cost", "total"))
     return {
         "bills": bills,
+        "energy": {i: (hours * use).tolist() for i, use in drawn.items()},
         "outside_cost": math.fsum(tariff * bought - export * sold),
         "by_period": [
             {"period": t}
-            | (
-                {"time": times[t].isoformat(" ", "seconds" if times[t].second else "minutes")}
-                if times
-                else {}
-            )
+            | ({"time": times[t]} if times else {})
             | {name: float(values[t]) for name, (values, _) in columns.items()}
             for t in range(periods)
         ],
@@ -94,15 +95,6 @@ def tabulate_bills_and_periods(
             "periods": {name: scale for name, (_, scale) in columns.items()},
         },
     }
-
-
-def label_periods(game: Game) -> list[str]:
-    """Return a short label for each period's start, or nothing if the periods have no times. Horizons of more
-    than a day include the date.
-    """
-    times = period_start_times(game.rules) or []
-    long = times and (times[-1] - times[0]).days >= 1
-    return [f"{time:%m-%d %H:%M}" if long else f"{time:%H:%M}" for time in times]
 
 
 def name_devices(private_input: ClearingInput) -> dict[str, str]:
@@ -123,16 +115,24 @@ def _find_missing_energy(private_input: ClearingInput, result: ClearingResultDat
     )
 
 
-def _tabulate_devices(agent: str, private_input: ClearingInput, z: Array) -> Iterator[tuple[str, Array]]:
-    """Yield the columns of an agent's devices: their uses in a household, and each period's final state."""
+def _tabulate_devices(
+    agent: str, private_input: ClearingInput, result: ClearingResultData
+) -> Iterator[tuple[str, Array]]:
+    """Yield the columns of an agent's devices: their uses in a household, the energy that a vehicle draws,
+    and each period's final state.
+    """
+    z, spare_powers = np.array(result["variables"]), list_spare_powers(private_input, result)
     household = private_input["device"]["device"] == "household"
     batteries = iter(locate_batteries(private_input))
     programs = split_variables(private_input, z)
-    for (name, kind), (program, variables) in zip(name_devices(private_input).items(), programs, strict=True):
+    devices = zip(name_devices(private_input).items(), programs, spare_powers, strict=True)
+    for (name, kind), (program, variables), spare in devices:
         label = f"{agent}.{name}" if household else agent
         if household:
             yield f"use.{label}", program.use(variables)
-        if kind == "battery":
+        if kind == "vehicle":
+            yield f"energy.{label}", list_hours(private_input) * (program.use(variables) - spare)
+        elif kind == "battery":
             # The next plan must be able to start from it. The check `batteries` measures the overrun.
             battery = next(batteries)
             yield f"stored.{label}", battery.stored_energy(z).clip(0.0, battery.capacity)

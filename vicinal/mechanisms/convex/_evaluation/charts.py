@@ -8,8 +8,10 @@ import numpy as np
 from vicinal._base.spelling import format_count
 from vicinal._results.judge.result import get_units
 from vicinal.interface._run_data.chart import PeriodChart
-from vicinal.mechanisms.convex._evaluation.bills import label_periods, name_devices
+from vicinal.mechanisms.convex._evaluation.bills import name_devices
+from vicinal.mechanisms.convex._evaluation.period_times import label_periods
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
+from vicinal.mechanisms.convex._protocol.device_programs import list_hours
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
@@ -50,10 +52,15 @@ def list_charts(game: Game, result: Result) -> list[PeriodChart]:
         lines = {name: prices[name] for name in limits} | (
             {"(tariff)": tariff.tolist()} if tariff.any() else {}
         )
-        return PeriodChart("prices", title, unit, {}, lines, subject, times=label_periods(game))
+        return _add_times(PeriodChart("prices", title, unit, {}, lines, subject), game)
 
     charts.append(chart_prices("Prices of the limits", names[:_MAX_SERIES]))
     return [*charts, *uses.values(), *(chart_prices(f"Price of {name}", [name], name) for name in uses)]
+
+
+def _add_times(chart: PeriodChart, game: Game) -> PeriodChart:
+    hours = list_hours(next(iter(typed_inputs(game.private).values())))
+    return replace(chart, times=label_periods(game.rules), widths=(hours / hours.max()).tolist())
 
 
 def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
@@ -82,7 +89,8 @@ def _label_layers(game: Game, result: Result, members: list[str]) -> dict[str, s
     kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
     if len(set(kinds.values())) > 1 or "household" in kinds.values():
         return kinds
-    ranked = sorted(members, key=lambda i: -sum(map(abs, result.allocation[i])))
+    hours = list_hours(typed_inputs(game.private)[members[0]])
+    ranked = sorted(members, key=lambda i: -np.abs(result.allocation[i]) @ hours)
     rest = ranked[_MAX_SERIES - 1 :]
     return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, format_count(len(rest), "other"))
 
@@ -110,4 +118,4 @@ def _chart_power_use(game: Game, result: Result, limit: str) -> PeriodChart:
             lines[side] = broadcast_to_vector(bound, rules["periods"]).tolist()
     stacked = {label: layer.tolist() for label, layer in layers.items()}
     unit = get_units(result).amount or "power"
-    return PeriodChart("loads", f"Use under {limit}", unit, stacked, lines, limit, times=label_periods(game))
+    return _add_times(PeriodChart("loads", f"Use under {limit}", unit, stacked, lines, limit), game)

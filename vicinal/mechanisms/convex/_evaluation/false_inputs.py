@@ -7,6 +7,7 @@ import numpy as np
 
 from vicinal.interface._false_inputs.input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
+from vicinal.mechanisms.convex._protocol.device_programs import list_hours
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput
@@ -68,26 +69,27 @@ def value_of_vehicle_allowance(private_input: ClearingInput, allowance: Sequence
     period, or minus infinity if that is not enough.
     """
     vehicle: Any = private_input["device"]
-    periods, hours = np.arange(private_input["periods"]), private_input["hours"]
+    periods, hours = np.arange(private_input["periods"]), list_hours(private_input)
     parked = (periods >= vehicle.get("arrive", 0)) & (periods < vehicle.get("depart", len(periods)))
     max_use = np.clip(allowance, 0, vehicle["power"]) * parked
     tariff = broadcast_to_vector(private_input["tariff"], len(periods))
-    need = vehicle["energy"] / (vehicle.get("efficiency", 1.0) * hours)
+    need = vehicle["energy"] / vehicle.get("efficiency", 1.0)
     quadratic = vehicle.get("quadratic", 0.0)
-    if max_use.sum() < need * (1 - 1e-8):  # the price search meets a need only to its own accuracy
+    if hours @ max_use < need * (1 - 1e-8):  # the price search meets a need only to its own accuracy
         return -np.inf
-    use = _fill_cheapest(tariff, quadratic, max_use, need)
-    return -hours * float(tariff @ use + quadratic * use @ use)
+    use = _fill_cheapest(tariff, quadratic, max_use, hours, need)
+    return -float(hours @ (tariff * use + quadratic * use * use))
 
 
-def _fill_cheapest(tariff: Array, quadratic: float, max_use: Array, need: float) -> Array:
-    """Return the use from 0 to ``max_use`` that sums to ``need`` at the least cost."""
+def _fill_cheapest(tariff: Array, quadratic: float, max_use: Array, hours: Array, need: float) -> Array:
+    """Return the use from 0 to ``max_use`` that gives the energy ``need`` at the least cost."""
     use = np.zeros(len(max_use))
     if not quadratic:
         order = np.argsort(tariff, kind="stable")
-        use[order] = np.clip(need - max_use[order].cumsum() + max_use[order], 0, max_use[order])
+        energy = (hours * max_use)[order]
+        use[order] = np.clip(need - energy.cumsum() + energy, 0, energy) / hours[order]
         return use
-    # The total use is a piecewise linear function of the marginal cost, which is equal in all periods.
+    # The energy is a piecewise linear function of the marginal cost, which is equal in all periods.
     kinks = np.sort(np.concatenate([tariff, tariff + 2 * quadratic * max_use]))
-    totals = np.clip((kinks[:, None] - tariff) / (2 * quadratic), 0, max_use).sum(1)
+    totals = np.clip((kinks[:, None] - tariff) / (2 * quadratic), 0, max_use) @ hours
     return np.asarray(np.clip((np.interp(need, totals, kinks) - tariff) / (2 * quadratic), 0, max_use))

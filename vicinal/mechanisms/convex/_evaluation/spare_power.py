@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
-from vicinal.mechanisms.convex._protocol.device_programs import list_devices
+from vicinal.mechanisms.convex._protocol.device_programs import list_devices, list_hours
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
@@ -17,25 +17,30 @@ if TYPE_CHECKING:
 _ROUNDING = 1e-9  # of a need, relative to it
 
 
-def find_spare_power(private_input: ClearingInput, result: ClearingResultData) -> Array:
-    """Return for each period the mean power that an agent's vehicles are granted and do not draw."""
-    spare = np.zeros(private_input["periods"])
-    vehicles = [device for device in list_devices(private_input["device"]) if "min_power" in device]
-    for device, energy, running in zip(
+def list_spare_powers(private_input: ClearingInput, result: ClearingResultData) -> Array:
+    """Return for each of an agent's devices and each period the mean power that is granted and not drawn."""
+    devices, hours = list_devices(private_input["device"]), list_hours(private_input)
+    spare = np.zeros((len(devices), len(hours)))
+    vehicles = [(k, device) for k, device in enumerate(devices) if "min_power" in device]
+    for (k, device), energy, running in zip(
         vehicles, result.get("energies", ()), result.get("running", ()), strict=False
     ):
         if (excess := energy - device["energy"]) > _ROUNDING * device["energy"]:
-            spare[np.flatnonzero(running)[-1]] += excess / (
-                device.get("efficiency", 1.0) * private_input["hours"]
-            )
+            last = np.flatnonzero(running)[-1]
+            spare[k, last] = excess / (device.get("efficiency", 1.0) * hours[last])
     return spare
+
+
+def find_spare_power(private_input: ClearingInput, result: ClearingResultData) -> Array:
+    """Return the sum of ``list_spare_powers`` over the devices."""
+    return np.asarray(list_spare_powers(private_input, result).sum(0))
 
 
 def compute_tariff_cost(private_input: ClearingInput, use: Array) -> float:
     """Return what an agent pays the supplier for a use."""
     tariff = broadcast_to_vector(private_input["tariff"], len(use))
     export = broadcast_to_vector(private_input.get("export_price", tariff), len(use))
-    return private_input["hours"] * float(np.where(use > 0, tariff, export) @ use)
+    return float(np.where(use > 0, tariff, export) @ (list_hours(private_input) * use))
 
 
 def compute_spare_cost(private_input: ClearingInput, result: ClearingResultData, use: Array) -> float:

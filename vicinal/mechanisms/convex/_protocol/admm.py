@@ -117,12 +117,13 @@ def _measure_slack(
 ) -> tuple[float, float]:
     """Return the limits' part of the duality gap, and the largest gap that the tolerance allows."""
     unused = task.limits.monetary_value(state.price) - state.price * state.load
-    slack = float(np.abs(unused + task.soft * np.abs(excess)).sum())
+    overload = task.lengths * np.abs(excess)
+    slack = float(np.abs(unused + task.soft * overload).sum())
     allowed = tolerance * state.turnover
     # With soft limits, the search minimises the excess load. If that excess is small, tighten the
     # tolerance so that the excess still has a small relative error.
     if task.soft:
-        allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
+        allowed = float(np.clip(task.tolerance * overload.sum(), 1e-3 * allowed, allowed))
     return slack, allowed
 
 
@@ -232,9 +233,9 @@ class _AdmmState:
     def _scaled_price(self) -> Array:
         """Return ADMM's scaled dual variables, which are the prices divided by the penalty parameter.
 
-        When the search minimises the excess over the limits, prices are first clipped to [-1, 1].
+        When the search minimises the excess over the limits, no price is beyond its period's relative length.
         """
-        max_dual = 1 / self.penalty if self.task.soft else np.inf
+        max_dual = self.task.lengths / self.penalty if self.task.soft else np.inf
         return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -max_dual, max_dual))
 
     def solve_proximal_step(

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
-from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices
+from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices, list_hours
 from vicinal.node.consensus._tree_aggregation import TreeAggregation
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class Battery:
 
     offset: int
     periods: int
-    hours: float
+    hours: Array
     capacity: float
     power: float
     start: float
@@ -60,7 +60,7 @@ class Battery:
         """Return how far the stored energy leaves the range from 0 to the capacity, relative to it."""
         stored = self.stored_energy(z)
         return largest_entry(stored - self.capacity, -stored) / (
-            self.capacity or self.power * self.hours or 1.0
+            self.capacity or self.power * largest_entry(self.hours) or 1.0
         )
 
     def list_simultaneous_periods(self, z: Array) -> list[int]:
@@ -91,7 +91,7 @@ def locate_batteries(private_input: ClearingInput) -> list[Battery]:
         Battery(
             offset,
             private_input["periods"],
-            private_input["hours"],
+            list_hours(private_input),
             device["capacity"],
             largest_entry(np.array(device["power"])),
             device["start"],

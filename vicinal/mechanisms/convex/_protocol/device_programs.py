@@ -26,12 +26,17 @@ def list_devices(device: DeviceData) -> list[DeviceData]:
     return device.get("devices", [device])
 
 
+def list_hours(private_input: ClearingInput) -> Array:
+    """Return the length of each period, in hours."""
+    return broadcast_to_vector(private_input["hours"], private_input["periods"])
+
+
 def build_part_programs(private_input: ClearingInput) -> list[ConvexProgram]:
     """Build the program of each of an agent's devices, without the tariff."""
     programs = [
         DEVICE_BUILDERS[device["device"]](
             private_input["periods"],
-            private_input["hours"],
+            list_hours(private_input),
             **{key: x for key, x in device.items() if key != "device"},
         )
         for device in list_devices(private_input["device"])
@@ -62,7 +67,7 @@ def compute_export_premium(private_input: ClearingInput, use: Array) -> float:
     tariff in order to stay convex.
     """
     premium = np.subtract(private_input.get("export_price", private_input["tariff"]), private_input["tariff"])
-    return private_input["hours"] * float((premium.clip(0) * (-use).clip(0)).sum())
+    return float((list_hours(private_input) * premium.clip(0) * (-use).clip(0)).sum())
 
 
 def build_device_program(private_input: ClearingInput) -> ConvexProgram:
@@ -71,7 +76,7 @@ def build_device_program(private_input: ClearingInput) -> ConvexProgram:
     The variables are those of each device in turn, followed by the power sold if that has its own price.
     """
     periods = private_input["periods"]
-    hours = private_input["hours"]
+    hours = list_hours(private_input)
     programs = build_part_programs(private_input)
     program = _join_programs(programs) if programs[1:] else programs[0]
     tariff = hours * broadcast_to_vector(private_input["tariff"], periods)
@@ -146,7 +151,7 @@ def _box_constrained_program(
     )
 
 
-def _load_program(periods: int, hours: float, *, power: Profile) -> ConvexProgram:
+def _load_program(periods: int, hours: Array, *, power: Profile) -> ConvexProgram:
     return replace(
         _box_constrained_program(np.zeros(0), np.zeros(0), np.zeros((periods, 0))),
         u=broadcast_to_vector(power, periods),
@@ -155,7 +160,7 @@ def _load_program(periods: int, hours: float, *, power: Profile) -> ConvexProgra
 
 def _vehicle_program(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     energy: float,
     power: float,
@@ -170,20 +175,20 @@ def _vehicle_program(
     ``floor``, the least power in each period of the stay, which is no key of a scenario.
     """
     use = np.eye(periods)[:, arrive:depart].copy()
-    n = use.shape[1]
-    charged = np.full((1, n), efficiency * hours), broadcast_to_vector(energy, 1)
+    n, parked = use.shape[1], hours[arrive:depart]
+    charged = efficiency * parked[None], broadcast_to_vector(energy, 1)
     return _box_constrained_program(
         broadcast_to_vector(floor, n),
         broadcast_to_vector(power, n),
         use,
-        square=quadratic * hours,
+        square=quadratic * parked,
         equal=[charged],
     )
 
 
 def _battery_program(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     capacity: float,
     power: float,
@@ -199,7 +204,7 @@ def _battery_program(
     low, high = np.zeros(3 * periods), np.repeat([power, power, float(capacity)], periods)
     low[-1] = start if end is None else end
     balance = np.hstack([-efficiency * hours * eye, hours / efficiency * eye, eye - np.eye(periods, k=-1)])
-    linear = np.repeat([wear * hours, wear * hours, 0.0], periods)
+    linear = np.r_[wear * hours, wear * hours, np.zeros(periods)]
     return _box_constrained_program(
         low, high, np.hstack([eye, -eye, 0 * eye]), linear=linear, equal=[(balance, start * eye[0])]
     )
@@ -207,7 +212,7 @@ def _battery_program(
 
 def bound_temperatures(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     power: float,
     cop: float,
@@ -228,7 +233,7 @@ def bound_temperatures(
     retained, attainable = np.exp(-hours / (resistance * capacitance)), requested.copy()
     reach, heating = np.array([start, start]), np.array([0.0, resistance * cop * power])
     for t, air in enumerate(broadcast_to_vector(outside, periods)):
-        reach = retained * reach + (1 - retained) * (air + heating)
+        reach = retained[t] * reach + (1 - retained[t]) * (air + heating)
         attainable[:, t] = min(requested[0, t], reach[1]), max(requested[1, t], reach[0])
         reach = reach.clip(*attainable[:, t])
     return requested, attainable
@@ -236,7 +241,7 @@ def bound_temperatures(
 
 def _heat_pump_program(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     power: float,
     cop: float,
@@ -264,7 +269,8 @@ def _heat_pump_program(
         high=high,
         end=end,
     )
-    dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - retained * np.eye(periods, k=-1)])
+    carried_over = retained[:, None] * np.eye(periods, k=-1)
+    dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - carried_over])
     inflow = (1 - retained) * broadcast_to_vector(outside, periods) + retained * start * eye[0]
     ideal = broadcast_to_vector(np.add(low, high) / 2, periods)
     weight = discomfort * hours
@@ -273,7 +279,7 @@ def _heat_pump_program(
         np.r_[zeros, coldest],
         np.r_[broadcast_to_vector(power, periods), warmest],
         np.hstack([eye, 0 * eye]),
-        square=np.repeat([0.0, weight], periods),
+        square=np.r_[zeros, weight],
         linear=np.r_[zeros, -2 * weight * ideal],
         equal=[(dynamics, inflow)],
     )
@@ -282,7 +288,7 @@ def _heat_pump_program(
 
 def _generator_program(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     high: Profile,
     low: Profile = 0.0,
@@ -298,10 +304,8 @@ def _generator_program(
     output, paid = np.eye(periods, n), np.eye(periods, n, periods)
     below: list[tuple[Array, Array]] = []
     if ramp is not None:
-        below += [
-            (sign * np.diff(output, axis=0), broadcast_to_vector(ramp * hours, periods - 1))
-            for sign in (1, -1)
-        ]
+        between_middles = (hours[:-1] + hours[1:]) / 2
+        below += [(sign * np.diff(output, axis=0), ramp * between_middles) for sign in (1, -1)]
     for (x0, y0), (x1, y1) in pairwise(points or ()):
         slope = (y1 - y0) / (x1 - x0)
         below.append((slope * output - paid, broadcast_to_vector(slope * x0 - y0, periods)))
@@ -311,14 +315,14 @@ def _generator_program(
         np.r_[broadcast_to_vector(high, periods), free],
         -output,
         below=below,
-        square=hours * quadratic * output.sum(0),
-        linear=hours * (broadcast_to_vector(linear, periods) @ output + paid.sum(0)),
+        square=(hours * quadratic) @ output,
+        linear=(hours * broadcast_to_vector(linear, periods)) @ output + hours @ paid,
     )
 
 
 def _matrix_program(
     periods: int,
-    hours: float,
+    hours: Array,
     *,
     q: list[float],
     U: Rows,

@@ -16,7 +16,12 @@ import numpy as np
 
 from vicinal.mechanisms.convex._protocol.batteries import forbid_overfilling, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
-from vicinal.mechanisms.convex._protocol.device_programs import build_device_program, list_devices, split_use
+from vicinal.mechanisms.convex._protocol.device_programs import (
+    build_device_program,
+    list_devices,
+    list_hours,
+    split_use,
+)
 from vicinal.mechanisms.convex._protocol.rounding import (
     LOTS,
     PowerClaim,
@@ -209,7 +214,7 @@ def _grant_periods(
     """
     limits = task.limits
     periods = private_input["periods"]
-    hours = private_input["hours"]
+    hours = float(list_hours(private_input)[0])  # with a minimum power, all periods are equally long
     device_uses = list(
         zip(list_devices(private_input["device"]), split_use(private_input, relaxed.z), strict=True)
     )

@@ -84,7 +84,8 @@ def compile_model(table: ScenarioTable, folder: Path) -> dict[str, Any]:
     sys.path.insert(0, import_path)
     try:
         function = import_object(table.values["function"])
-        use, cost, constraints = function(table.periods, table.hours, **table.values.get("parameters", {}))
+        hours = float(table.hours[0])  # with a model, all periods are equally long
+        use, cost, constraints = function(table.periods, hours, **table.values.get("parameters", {}))
         return program(use, cost, constraints)
     except Exception as error:  # the user's code may raise anything
         expected = "a function of (periods, hours, **parameters) that returns (use, cost, constraints)"

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
+from vicinal.mechanisms.convex._evaluation.period_times import format_period_starts
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
-from vicinal.mechanisms.convex._protocol.device_programs import bound_temperatures, list_devices
+from vicinal.mechanisms.convex._protocol.device_programs import bound_temperatures, list_devices, list_hours
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput
@@ -17,12 +17,12 @@ def list_notices(
     private: Mapping[str, ClearingInput], rules: Mapping[str, Any], names: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the notices on the price of exports and on temperatures that a heat pump cannot keep."""
-    common, times = next(iter(private.values())), period_start_times(rules)
+    common, times = next(iter(private.values())), format_period_starts(rules)
     periods, tariff = common["periods"], broadcast_to_vector(common["tariff"], common["periods"])
 
     def locate(marked: Array) -> str:
         first, count = int(marked.argmax()), int(marked.sum())
-        start = f"at {times[first]:%Y-%m-%d %H:%M}" if times else f"in period {first}"
+        start = f"at {times[first][:16]}" if times else f"in period {first}"
         return start if count == 1 else f"in {count} periods, first {start}"
 
     devices: list[tuple[str, Any]] = [
@@ -38,7 +38,7 @@ def list_notices(
     for name, device in devices:
         if device["device"] == "heat-pump":
             keys = {key: x for key, x in device.items() if key not in ("device", "discomfort")}
-            requested, attainable = bound_temperatures(periods, common["hours"], **keys)
+            requested, attainable = bound_temperatures(periods, list_hours(common), **keys)
             for excess, bound, template in (
                 (requested[0] - attainable[0], attainable[0], "at full power, but the room stays below `{}`"),
                 (attainable[1] - requested[1], attainable[1], "off, but the room rises above `high`"),

@@ -1,5 +1,6 @@
 """Determine the periods of a convex scenario from its keys and its time series."""
 
+import bisect
 import itertools
 import math
 import statistics
@@ -7,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_got, invalid
@@ -26,19 +28,56 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Periods:
-    """The periods of a scenario. ``start`` is a Unix time, or None; ``step`` is in seconds.
+    """The periods of a scenario.
 
-    ``offset_change`` describes a row that shows that ``zone`` is not the zone of all local times.
+    Attributes:
+        start: a Unix time, or None.
+        offsets: the seconds from the start to that of each period, and to the end of the last.
+        offset_change: describes a row that shows that ``zone`` is not the zone of all local times.
     """
 
     start: float | None
-    step: float
-    count: int
+    offsets: tuple[float, ...]
     zone: tzinfo | None
     offset_change: str = ""
 
+    @property
+    def count(self) -> int:
+        return len(self.offsets) - 1
+
+    @property
+    def span(self) -> float:
+        """The seconds of all periods."""
+        return self.offsets[-1]
+
+    @cached_property
+    def lengths(self) -> list[float]:
+        """The seconds of each period."""
+        return [round(b - a, 3) for a, b in itertools.pairwise(self.offsets)]
+
+    @property
+    def slack(self) -> float:
+        """The seconds within which a time counts as on an edge."""
+        return EDGE_TOLERANCE * min(self.lengths)
+
     def edge(self, period: int) -> float:
-        return round((self.start or 0.0) + period * self.step, 3)
+        return round((self.start or 0.0) + self.offsets[period], 3)
+
+    def divide_equally(self, step: float, count: int) -> Periods:
+        """Return so many periods of ``step`` seconds from the same start."""
+        return replace(self, offsets=tuple(k * step for k in range(count + 1)))
+
+    def to_position(self, offset: float) -> float:
+        """Return how many periods, with a fraction, lie in so many seconds from the start. The first and the
+        last period repeat beyond the plan.
+        """
+        k = bisect.bisect(self.offsets, offset, 1, self.count) - 1
+        return k + (offset - self.offsets[k]) / (self.offsets[k + 1] - self.offsets[k])
+
+    def to_offset(self, position: float) -> float:
+        """Return the inverse of ``to_position``."""
+        k = int(max(0, min(position, self.count - 1)))
+        return self.offsets[k] + (position - k) * (self.offsets[k + 1] - self.offsets[k])
 
     def localise(self, series: TimeSeries) -> TimeSeries:
         """Return a series by the periods' clocks, unless it has a zone of its own and they have a date."""
@@ -52,8 +91,9 @@ class Periods:
         )
 
 
-# Takes a plan as one period, and the step of its first series. Returns the step that all inputs need.
-Refinement = Callable[[Periods, float], float]
+# Takes a plan as one period, and the step of its first series and that series. Returns the periods that all
+# inputs need.
+PlanCutter = Callable[[Periods, float, TimeSeries | None], Periods]
 
 
 def states_whole_plan(section: Mapping[str, Any]) -> bool:
@@ -65,7 +105,7 @@ def states_whole_plan(section: Mapping[str, Any]) -> bool:
 
 
 def choose_periods(
-    section: dict[str, Any], series: Mapping[str, TimeSeries], zone: tzinfo | None, refine: Refinement
+    section: dict[str, Any], series: Mapping[str, TimeSeries], zone: tzinfo | None, cut_plan: PlanCutter
 ) -> Periods:
     """Determine the periods from the section's keys and its series, and store them."""
     leader = next((time_series for time_series in series.values() if not time_series.repeat), None)
@@ -73,7 +113,7 @@ def choose_periods(
     if end is not None and "periods" in section:
         raise invalid("environment.end", "given beside environment.periods", "one of them")
     if leader is None and (start is None or start.day is None):
-        return _choose_undated_periods(section, series, start, end, refine)
+        return _choose_undated_periods(section, series, start, end, cut_plan)
     clock = _LocalClock(zone) if zone else _LocalClock(*_infer_zone(series, start))
     first = _find_first_time(start, leader, clock)
     step = _choose_step(section, leader or next(iter(series.values()), None), first)
@@ -85,29 +125,37 @@ def choose_periods(
         last = clock.add_day(first)
     else:
         last = leader.edges[-1] if leader else first + step
-    whole = Periods(first, last - first, 1, clock.zone, clock.offset_change)
-    periods = _divide(section, whole, step, leader, refine)
+    whole = Periods(first, (0.0, last - first), clock.zone, clock.offset_change)
+    periods = _divide(section, whole, step, leader, cut_plan)
     _store_start_and_zone(section, first, clock.zone)
     return periods
 
 
 def _divide(
-    section: dict[str, Any], whole: Periods, step: float, leader: TimeSeries | None, refine: Refinement
+    section: dict[str, Any], whole: Periods, step: float, leader: TimeSeries | None, cut_plan: PlanCutter
 ) -> Periods:
-    """Divide the plan, which is the one period of ``whole``, and store the periods' length and number.
+    """Divide the plan, which is the one period of ``whole``, and store the periods' lengths and number.
 
     ``step`` is that of the key ``hours`` or of the first series.
     """
-    count = section.get("periods") or _count_periods(whole, step, leader)
-    if "hours" not in section and whole.step > 0:
-        step = refine(whole, step)
-        count = round(whole.step / step)
-        section["hours"] = step / 3600
-    elif section.pop("end", None) is not None and abs(whole.step / step - count) > EDGE_TOLERANCE:
-        expected = f"whole periods of {step / 60:g} min"
-        raise invalid("environment.end", f"gives the span {whole.describe()}", expected)
-    section["periods"] = max(count, 1)  # If the first series ends too early, the check of its span says so.
-    return replace(whole, step=step, count=section["periods"])
+    if "hours" not in section and whole.span > 0:
+        if "periods" not in section:  # refuse a year of prices before it is cut
+            _count_periods(whole, step if leader else 3600.0, leader)
+        periods = cut_plan(whole, step, leader)
+        hours = [length / 3600 for length in periods.lengths]
+        section["hours"] = hours if len(set(hours)) > 1 else periods.offsets[1] / 3600
+    elif isinstance(section.get("hours"), list):
+        offsets = itertools.accumulate((3600 * hours for hours in section["hours"]), initial=0.0)
+        periods = replace(whole, offsets=tuple(offsets))
+    else:
+        count = section.get("periods") or _count_periods(whole, step, leader)
+        if section.get("end") is not None and abs(whole.span / step - count) > EDGE_TOLERANCE:
+            expected = f"whole periods of {step / 60:g} min"
+            raise invalid("environment.end", f"gives the span {whole.describe()}", expected)
+        # If the first series ends too early, the check of its span says so.
+        periods = whole.divide_equally(step, max(count, 1))
+    section["periods"] = periods.count
+    return periods
 
 
 @dataclass(frozen=True)
@@ -139,6 +187,8 @@ def _selects_whole_day(section: Mapping[str, Any], start: WrittenTime | None) ->
 
 def _choose_step(section: Mapping[str, Any], model: TimeSeries | None, first: float) -> float:
     """Return the seconds of the key ``hours``, or else the step of ``model``, or else an hour."""
+    if isinstance(section.get("hours"), list):
+        return 3600.0 * statistics.fmean(section["hours"])
     if "hours" in section or model is None:
         return 3600.0 * float(section.get("hours", 1.0))
     return _usual_step(model, first)
@@ -156,16 +206,19 @@ def _choose_undated_periods(
     series: Mapping[str, TimeSeries],
     start: WrittenTime | None,
     end: WrittenTime | None,
-    refine: Refinement,
+    cut_plan: PlanCutter,
 ) -> Periods:
-    """Determine the periods of a scenario that has only clock times. Its results have no times."""
+    """Determine the periods of a scenario that has only clock times. Its results have times only if the
+    periods are unequal.
+    """
     model = next(iter(series.values()), None)
     if start is None and model is None and end is None:
-        step, count = 3600 * section.get("hours", 1.0), section.get("periods", 1)
-        whole = Periods(None, count * step, 1, None)
-        if "hours" in section or refine(whole, step) == step:
-            return Periods(None, step, count, None)
-        return _divide(section, whole, step, None, refine)
+        step, count = _choose_step(section, None, 0.0), section.get("periods", 1)
+        divided = dict(section)
+        periods = _divide(divided, Periods(None, (0.0, count * step), None), step, None, cut_plan)
+        if periods.count != count:  # a standing network would take the default for a stated key
+            section.update(divided)
+        return periods
     if (start is None and model is None) or _needs_date(series, start, end):
         description = format_got(section["start"]) if start else "missing"
         raise invalid("environment.start", description, "the date and time at which the first period begins")
@@ -181,9 +234,11 @@ def _choose_undated_periods(
         last = model.edges[-1] if model.rows_end is None else model.rows_end
     else:
         last = first + SECONDS_PER_DAY
-    periods = _divide(section, Periods(first, last - first, 1, None), step, None, refine)
+    periods = _divide(section, Periods(first, (0.0, last - first), None), step, None, cut_plan)
     section.pop("start", None)
     section.pop("end", None)
+    if isinstance(section.get("hours"), list):
+        section["start"] = format_time(first, None)
     return periods
 
 
@@ -250,8 +305,8 @@ def _usual_step(series: TimeSeries, start: float) -> float:
 
 def _count_periods(whole: Periods, step: float, leader: TimeSeries | None) -> int:
     """Return how many whole steps a plan has. Raise ``Invalid`` if it has no length, or too many."""
-    count = math.floor(whole.step / step + EDGE_TOLERANCE)
-    if whole.step <= 0 and not (leader and whole.edge(1) == round(leader.edges[-1], 3)):
+    count = math.floor(whole.span / step + EDGE_TOLERANCE)
+    if whole.span <= 0 and not (leader and whole.edge(1) == round(leader.edges[-1], 3)):
         raise invalid("environment.end", f"gives the span {whole.describe()}", "a time after the start")
     if count > MAX_PERIODS:
         day = format_time(whole.edge(0), whole.zone)[:10]

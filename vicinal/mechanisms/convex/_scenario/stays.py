@@ -15,38 +15,40 @@ from vicinal.topologies._tables.table_times import UNIX_TIME_RANGE, TimeError, l
 from vicinal.topologies._tables.units import seconds_per_unit
 
 _DURATION = re.compile(r"(\d+\.?\d*) ?([a-z]+)", re.I)
+# Every stay is rounded to whole minutes, so only a longer loss is worth a notice.
+_NOTICEABLE_SECONDS = 60
 
 
 def locate_stay(
     key: str, device: Mapping[str, Any], periods: Periods, day_first: bool | None
 ) -> dict[str, float]:
-    """Return the positions of those of ``arrive`` and ``depart`` that are times. Positions count periods from
-    the start of the first one, and have fractions.
-    """
-    positions: dict[str, float] = {}
-    if _is_time(device.get("arrive")):
+    """Return the seconds from the start of the plan to those of ``arrive`` and ``depart`` that are times."""
+    offsets: dict[str, float] = {}
+    arrival = device.get("arrive", 0)
+    after = None  # Validation reports an arrival that is neither a time nor a number.
+    if _is_time(arrival):
         with locate_time_errors(f"{key}.arrive", options=""):
-            positions["arrive"] = _locate_in_periods(device["arrive"], None, periods, day_first)
+            offsets["arrive"] = _locate_in_plan(arrival, None, periods, day_first)
+        after = max(offsets["arrive"], 0)
+    elif isinstance(arrival, int | float):
+        after = periods.to_offset(max(arrival, 0))
     if _is_time(device.get("depart")):
-        arrival = positions.get("arrive", device.get("arrive", 0))
-        # Validation reports an arrival that is neither a time nor a number.
-        after = max(arrival, 0) if isinstance(arrival, int | float) else None
         with locate_time_errors(f"{key}.depart", options=""):
-            positions["depart"] = _locate_in_periods(device["depart"], after, periods, day_first)
-    return positions
+            offsets["depart"] = _locate_in_plan(device["depart"], after, periods, day_first)
+    return offsets
 
 
 def convert_stay(
     key: str, device: dict[str, Any], periods: Periods, day_first: bool | None, notes: list[str]
 ) -> None:
     """Replace a vehicle's times with period numbers. It charges in the whole periods between them."""
-    positions = locate_stay(key, device, periods, day_first)
+    offsets = locate_stay(key, device, periods, day_first)
+    positions = {name: periods.to_position(offset) for name, offset in offsets.items()}
     written = {name: device[name] for name in positions}
     arrival = positions.get("arrive", device.get("arrive", 0))
     if "arrive" in written:
         with locate_time_errors(f"{key}.arrive", options=""):
             device["arrive"] = _round_arrival(written["arrive"], arrival, periods)
-        _note_rounding(key, arrival, device["arrive"], notes)
     if "depart" in written:
         departure = positions["depart"]
         with locate_time_errors(f"{key}.depart", options=""):
@@ -57,7 +59,11 @@ def convert_stay(
                 raise TimeError(format_got(written["depart"]), expected)
             else:
                 device["depart"] = _round_departure(written["depart"], departure, max(arrival, 0), periods)
-        _note_rounding(key, departure, device["depart"], notes)
+    for name, offset in offsets.items():
+        if offset < -periods.slack:
+            notes.append(f"{key}.arrive is before the first period; all its energy is planned from then on")
+        elif abs(offset - periods.offsets[device[name]]) >= _NOTICEABLE_SECONDS:
+            notes.append("a vehicle that arrives or departs during a period does not charge in that period")
     if periods.zone is UTC and any(map(_is_local_time, written.values())):
         notes.append("arrivals and departures are read as UTC; environment.timezone changes that")
 
@@ -89,13 +95,6 @@ def _describe_span(periods: Periods) -> str:
     return f"{span}; environment.start and end set that span"
 
 
-def _note_rounding(key: str, position: float, period: int, notes: list[str]) -> None:
-    if position < -EDGE_TOLERANCE:
-        notes.append(f"{key}.arrive is before the first period; all its energy is planned from then on")
-    elif abs(position - period) > EDGE_TOLERANCE:
-        notes.append("a vehicle that arrives or departs during a period does not charge in that period")
-
-
 def counts_periods(device: Mapping[str, Any]) -> bool:
     """Return whether a vehicle's arrival or departure is the number of a period after the first."""
     return any(device.get(name) and not _is_time(device[name]) for name in ConvexDevice.time_keys)
@@ -111,11 +110,11 @@ def _is_local_time(value: object) -> bool:
     return bool(re.search(r"(?<![-+]\d\d):\d\d$", str(value)))
 
 
-def _locate_in_periods(value: object, after: float | None, periods: Periods, day_first: bool | None) -> float:
-    """Return the number of periods from the start of the first one to a time or a duration.
+def _locate_in_plan(value: object, after: float | None, periods: Periods, day_first: bool | None) -> float:
+    """Return the seconds from the start of the plan to a time or a duration.
 
     Args:
-        after: for a departure, the position of the arrival; None for an arrival.
+        after: for a departure, the seconds to the arrival; None for an arrival.
     """
     text = str(value)
     if (duration := _DURATION.fullmatch(text)) and (unit := seconds_per_unit(duration[2])):
@@ -126,7 +125,7 @@ def _locate_in_periods(value: object, after: float | None, periods: Periods, day
         ):
             description = f"{format_for_error(text)} can be a clock time or count from environment.start"
             raise TimeError(description, "a clock time such as 18:00")
-        return float(duration[1]) * unit / periods.step
+        return float(duration[1]) * unit
     written = parse_time(text, day_first=day_first)
     if periods.start is None or (written.day and periods.start < FIRST_DATED_TIME):
         expected = "a period, counted from 0, or the time at which the first one begins as environment.start"
@@ -135,5 +134,5 @@ def _locate_in_periods(value: object, after: float | None, periods: Periods, day
         require_known_zone(written, periods.zone, periods.offset_change)
     except TimeError as error:
         raise TimeError(f"{format_for_error(value)} {error}", error.expected) from None
-    reference = periods.start - 1 if after is None else periods.start + after * periods.step
-    return (written.next_after(reference, periods.zone or UTC) - periods.start) / periods.step
+    reference = periods.start - 1 if after is None else periods.start + after
+    return written.next_after(reference, periods.zone or UTC) - periods.start

@@ -11,7 +11,7 @@ from vicinal._base.spelling import format_count
 from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
-from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
+from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS, Profile
 
 NOT_CONVEX_HINT = "otherwise the problem is not convex, and equilibrium prices need not exist"
 _BOUND_TOLERANCE = 1e-12
@@ -19,14 +19,14 @@ _BOUND_TOLERANCE = 1e-12
 
 class ScenarioTable:
     """One TOML table of a scenario that is being validated. It also stores the table's dotted key path,
-    and the number and length of the scenario's periods.
+    and the number and lengths of the scenario's periods.
     """
 
-    def __init__(self, key: str, values: Mapping[str, Any], periods: int, hours: float) -> None:
+    def __init__(self, key: str, values: Mapping[str, Any], periods: int, hours: Profile) -> None:
         self.key = key
         self.values = values
         self.periods = periods
-        self.hours = hours
+        self.hours = broadcast_to_vector(hours, periods)
 
     def error(self, name: str, expected: str) -> Invalid:
         """Return an Invalid exception that gives the path of the key ``name``, its value and what was
@@ -148,11 +148,12 @@ def _check_vehicle(table: ScenarioTable) -> None:
         )
     if device.get("min_power", 0.0) > device["power"]:
         raise table.error("min_power", f"a number from 0 to power, which is {device['power']:g}")
-    max_energy = (depart - arrive) * table.hours * device["power"] * device.get("efficiency", 1.0)
+    hours = math.fsum(table.hours[arrive:depart])
+    max_energy = hours * device["power"] * device.get("efficiency", 1.0)
     if _exceeds(device["energy"], max_energy):
         raise table.error(
             "energy",
-            f"at most {max_energy:.12g}, which {depart - arrive} periods at power {device['power']:g} give",
+            f"at most {max_energy:.12g}, which {hours:.6g} hours at power {device['power']:g} give",
         )
 
 
@@ -161,9 +162,7 @@ def _check_battery(table: ScenarioTable) -> None:
     for name in ("start", "end"):
         if not 0 <= device.get(name, 0.0) <= device["capacity"]:
             raise table.error(name, f"a number from 0 to the capacity, {device['capacity']:g}")
-    max_energy = device["start"] + table.periods * table.hours * device["power"] * device.get(
-        "efficiency", 1.0
-    )
+    max_energy = device["start"] + math.fsum(table.hours) * device["power"] * device.get("efficiency", 1.0)
     if _exceeds(device.get("end", 0.0), max_energy):
         raise table.error("end", f"at most {max_energy:.12g}, which charging in every period gives")
 
@@ -180,8 +179,8 @@ def _check_generator(table: ScenarioTable) -> None:
     low, high = table.read_bounds("low", "high")
     min_output = low[0]
     max_output = high[0]
-    ramp = table.values.get("ramp", math.inf) * table.hours
-    for period in range(1, table.periods):
+    ramps = table.values.get("ramp", math.inf) * (table.hours[:-1] + table.hours[1:]) / 2
+    for period, ramp in enumerate(ramps, start=1):
         min_output, max_output = max(min_output - ramp, low[period]), min(max_output + ramp, high[period])
         if _exceeds(min_output, max_output):
             raise table.error(

@@ -1,0 +1,198 @@
+"""Cut a plan into periods where its inputs change, for a scenario without the key ``hours``.
+
+Times are whole milliseconds from the start of the plan.
+"""
+
+import itertools
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, STRICTEST
+from vicinal.mechanisms.convex._scenario.stays import locate_stay
+
+if TYPE_CHECKING:
+    from numpy.typing import ArrayLike
+
+    from vicinal.mechanisms.convex._protocol.convex_program import Array
+    from vicinal.mechanisms.convex._scenario.periods import Periods
+    from vicinal.mechanisms.convex._series.time_series import TimeSeries
+
+_MINUTE, _HOUR = 60_000, 3_600_000
+# Stays are rounded to this if the periods must be equal, or if they would add too many.
+_COARSE_STAY_STEP = 5 * _MINUTE
+# As many as a day has coarse steps, so that no fleet costs a day's plan more.
+_MAX_STAY_CUTS = 288
+
+
+@dataclass(frozen=True)
+class _Grid:
+    """The times at which a plan of the length ``span`` may be cut: its ends, and every ``step`` from
+    ``origin`` that is at least half a step away from them. Cuts that lie seconds apart thus merge.
+    """
+
+    span: int
+    step: int
+    origin: int = 0
+
+    def round_down(self, times: ArrayLike) -> Array:
+        inner = self._floor(np.minimum(times, self.span - self.step // 2))
+        return np.where(np.greater_equal(times, self.span), self.span, inner * (2 * inner >= self.step))
+
+    def round_up(self, times: ArrayLike) -> Array:
+        inner = self._floor(np.maximum(times, self.step // 2) + self.step - 1)
+        is_last = 2 * (self.span - inner) < self.step
+        return np.where(np.less_equal(times, 0), 0, np.where(is_last, self.span, inner))
+
+    def round_to_nearest(self, times: Array) -> Array:
+        before, after = self.round_down(times), self.round_up(times)
+        return np.where(times - before <= after - times, before, after)
+
+    def _floor(self, times: Array) -> Array:
+        return np.asarray(times - (times - self.origin) % self.step)
+
+
+@dataclass(frozen=True)
+class TimedInputs:
+    """The inputs of a scenario that have times, each by its key.
+
+    Attributes:
+        day_first: how the dates of the stays are written.
+        counting_key: a key that counts in periods, and would change its meaning with their length, or "".
+        equal_key: another key that needs equal periods, or "".
+    """
+
+    series: Mapping[str, TimeSeries]
+    devices: Mapping[str, Mapping[str, Any]]
+    day_first: bool | None
+    counting_key: str
+    equal_key: str
+
+    def cut_plan(self, whole: Periods, usual_step: float, leader: TimeSeries | None) -> Periods:
+        """Return periods within which no input changes.
+
+        Args:
+            whole: the plan, as one period.
+            usual_step: the seconds of a row of the ``leader``, which is the series that spans the plan.
+
+        Raises:
+            Invalid: if the user must choose.
+        """
+        series = {key: whole.localise(item) for key, item in self.series.items()}
+        start, end = whole.edge(0), whole.edge(1)
+        if leader is None and not self.counting_key:
+            usual_step = 3600.0
+        rows = {key: _to_offsets(item.list_row_starts(start, end), whole) for key, item in series.items()}
+        grid = _choose_grid(whole, leader, rows)
+        cuts = {key: _round_rows(key, series[key], rows[key], grid, start) for key in series}
+        if self.counting_key or self.equal_key:
+            return self._cut_equally(whole, usual_step, cuts)
+        usual = grid.round_to_nearest(_list_usual_cuts(whole, usual_step, leader))
+        edges = np.unique(np.concatenate([[0, grid.span], usual, *cuts.values()]))
+        stays = self._locate_stays(whole)
+        fine = np.union1d(edges, [*_round_stays(stays, grid).values()])
+        if len(fine) > min(len(edges) + _MAX_STAY_CUTS, MAX_PERIODS + 1):
+            fine = np.union1d(edges, [*_round_stays(stays, replace(grid, step=_COARSE_STAY_STEP)).values()])
+        if (count := len(fine) - 1) > MAX_PERIODS:
+            finest = max(cuts, key=lambda key: len(cuts[key]), default="")
+            cause = f"the rows of {finest}" if len(edges) > MAX_PERIODS + 1 else "arrivals and departures"
+            got = f"missing, and {cause} cut the plan into {count} periods, which are more than {MAX_PERIODS}"
+            raise invalid("environment.hours", got, _advise_fewer_periods(usual_step))
+        return replace(whole, offsets=tuple((fine / 1000).tolist()))
+
+    def _cut_equally(self, whole: Periods, usual_step: float, cuts: Mapping[str, Array]) -> Periods:
+        """Return the longest equal periods that divide the ``usual_step``, and have all ``cuts`` as edges."""
+        step, span, cause = round(1000 * usual_step), round(1000 * whole.span), ""
+        for key, times in {**cuts, "the end of the plan": np.array([span])}.items():
+            if (times % step).any():
+                step, cause = math.gcd(step, *times.tolist()), key
+        stays = self._locate_stays(whole.divide_equally(usual_step, 1))
+        for key, time in _round_stays(stays, _Grid(span, _COARSE_STAY_STEP)).items():
+            if time % step and not step % _COARSE_STAY_STEP:
+                step, cause = math.gcd(step, time), key
+        count = round(span / step)
+        if not cause:
+            return whole.divide_equally(usual_step, count)
+        got = f"missing, and {cause} needs periods of {step / _MINUTE:g} min"
+        if count > MAX_PERIODS:
+            got += f", which are {count} and more than {MAX_PERIODS}"
+            got += f"; {self.counting_key or self.equal_key} needs them all to be equal"
+            raise invalid("environment.hours", got, _advise_fewer_periods(usual_step))
+        if self.counting_key:
+            got += f", but {self.counting_key} may count in periods of {usual_step / 60:g} min"
+            expected = f"hours = {step / _HOUR:.12g} with counts in those periods; or else "
+            raise invalid("environment.hours", got, expected + _describe_usual_hours(usual_step))
+        return whole.divide_equally(step / 1000, count)
+
+    def _locate_stays(self, periods: Periods) -> dict[str, int]:
+        """Return the key of each arrival and departure that is a time -> that time."""
+        return {
+            f"{key}.{name}": round(1000 * seconds)
+            for key, device in self.devices.items()
+            for name, seconds in locate_stay(key, device, periods, self.day_first).items()
+        }
+
+
+def _to_offsets(unix_times: ArrayLike, whole: Periods) -> Array:
+    return np.asarray(np.rint(1000 * np.subtract(unix_times, whole.edge(0))).astype(np.int64))
+
+
+def _choose_grid(whole: Periods, leader: TimeSeries | None, rows: Mapping[str, Array]) -> _Grid:
+    """Return the grid of whole minutes, or a finer one if most ``rows`` of some series need that. Minutes are
+    those of the clock, unless the plan begins with a row of the ``leader``.
+    """
+    step, span = _MINUTE, round(1000 * whole.span)
+    for times in rows.values():
+        lengths, counts = np.unique(np.diff(np.r_[0, times, span]), return_counts=True)
+        if counts.max(initial=0) > max(counts.sum() / 2, 1):
+            step = math.gcd(step, int(lengths[counts.argmax()]))
+    begins_with_row = leader is not None and whole.edge(0) in leader.edges
+    return _Grid(span, step, 0 if begins_with_row else -round(1000 * whole.edge(0)))
+
+
+def _round_rows(key: str, series: TimeSeries, times: Array, grid: _Grid, start: float) -> Array:
+    """Return the cut for each of the ``times`` at which a row begins. That is the nearest one, but the bound
+    of a limit keeps the stricter of its two values for longer, so that it holds at every moment.
+    """
+    cuts = grid.round_to_nearest(times)
+    strictest = STRICTEST.get(key.rpartition(".")[2])
+    if strictest is None:
+        return cuts
+    for k in np.flatnonzero(cuts != times):
+        before, after = series.means([start + (times[k] + shift) / 1000 for shift in (-1, 0, 1)])
+        if before != after:
+            cuts[k] = (grid.round_up if strictest([before, after]) == before else grid.round_down)(times[k])
+    return cuts
+
+
+def _round_stays(stays: Mapping[str, int], grid: _Grid) -> dict[str, int]:
+    """Return the cut for each arrival and departure. A car charges only while it is there."""
+    return {
+        key: int(grid.round_up(time) if key.endswith(".arrive") else grid.round_down(time))
+        for key, time in stays.items()
+    }
+
+
+def _list_usual_cuts(whole: Periods, usual_step: float, leader: TimeSeries | None) -> Array:
+    """Return the cuts that divide the ``leader``'s rows, or else the plan, by the usual step."""
+    start, end = whole.edge(0), whole.edge(1)
+    rows = itertools.pairwise(leader.edges if leader else (start, end))
+    steps = (
+        np.arange(a + max(start - a, 0) // usual_step * usual_step, min(b, end), usual_step)
+        for a, b in rows
+        if a < end and start < b
+    )
+    return _to_offsets(np.concatenate([[start], *steps]), whole)
+
+
+def _describe_usual_hours(usual_step: float) -> str:
+    return f"hours = {usual_step / 3600:.12g} averages finer loads, and rounds stays to whole periods"
+
+
+def _advise_fewer_periods(usual_step: float) -> str:
+    advice = "a shorter plan by environment.start and end, or longer periods"
+    return f"{advice}; {_describe_usual_hours(usual_step)}"
