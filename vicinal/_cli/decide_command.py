@@ -30,7 +30,8 @@ EXAMPLES = """examples:
   vicinal decide match mentors.csv students.csv --rule total --capacity 2
 
 cells and columns:
-  N/A, - and None count as empty, but in a vote with one question None is a choice.
+  N/A, -, undervote and None count as empty, but in a vote with one question None is a choice.
+  In a table without names, a column Count or Votes says how many people cast each ballot.
   Tied ranks get their mean score. Unranked items tie for the last ranks.
   Choices that differ only in case, accents or final punctuation are merged.
   A few words in --columns select every column that has them; list choices best first.
@@ -119,7 +120,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
     add("--encoding", metavar="NAME", help="encoding of files that are not UTF-8 or UTF-16, such as cp1252")
-    add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook, if several are filled")
+    add(
+        "--sheet",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="worksheet of an .xlsx workbook, if several are filled (repeat it for the table of capacities)",
+    )
     add_set_argument(parser, "override a key of the scenario: --set mechanism.rounds=500 (repeatable)")
     add("--seed", type=int, metavar="S", help="seed of the draw (default: 0)")
     add("--out", type=Path, metavar="DIR", help="run directory (default: runs/<run id>)")
@@ -150,7 +157,6 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     Raises:
         UserError: if a file or option is invalid.
     """
-    from vicinal._base.notice import with_name
     from vicinal.interface import plugins
     from vicinal.interface.errors import ScenarioError
     from vicinal.topologies._sections.overrides import apply_overrides
@@ -182,4 +188,4 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         # with the corresponding option.
         text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
         raise UserError(text.replace("environment.file: ", "").replace("`sheet`", "--sheet")) from None
-    return loaded._with_notes((*(with_name("interpreted-input", note) for note in notes), *loaded.notes))
+    return loaded._with_notes((*notes, *loaded.notes))

@@ -214,7 +214,7 @@ def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(t
     text = "Name,Lake,Hill,Guests\nAda,2,1,0\nBen,1,2,0\nCem,0,1,1\n"
     scores, notes = read(tmp_path, text, "--cells 2=1,1=0.5")
     assert list(scores["Ada"]) == ["Hill", "Lake"]
-    assert '"Guests" is not read, although it holds some marks; if it is an alternative' in notes[-1]
+    assert '"Guests" is not read, although it holds some marks; if it is an alternative' in notes[-2]
     for options in ("--cells 2=1,1=0.5,0=0", "--cells 2=1,1=0.5 --columns Lake Hill Guests"):
         assert list(read(tmp_path, text, options)[0]["Ada"]) == ["Guests", "Hill", "Lake"]
 
@@ -300,7 +300,7 @@ def test_a_handmade_sheet_with_doodles_layout_may_ask_another_question(yes, opti
     text = f"Poll,Dinner\n\n,Mon,Tue,Wed,Extra\nAda,{yes},,,{answers[0]}\nBen,{yes},{yes},,{answers[1]}\n"
     scores, notes = read(tmp_path, text, options)
     assert scores == {"Ada": {"Mon": 1, "Tue": 0, "Wed": 0}, "Ben": {"Mon": 1, "Tue": 1, "Wed": 0}}
-    assert 't.csv: column "Extra" is not read' in notes
+    assert notes[-1] == 't.csv: 2 rows read, 2 counted; columns not used: "Extra"'
 
 
 @pytest.mark.parametrize("footer", ["", ",Average,1,0.5\n,Total,2,1\n", ",Total,2,1\n,Average,100%,50%\n"])

@@ -8,6 +8,7 @@ from vicinal.interface.errors import format_for_error
 from vicinal.mechanisms.apex._forms import cell_words
 from vicinal.mechanisms.apex._forms.form_export import (
     can_hold_preferences,
+    counts_ballots,
     holds_only_dates,
     is_name_header,
     table_error,
@@ -39,7 +40,7 @@ def find_answer_columns(
         filled = [cell for cell in cells if cell]
         if _names_a_rank(heading):
             answers.append(k)
-        elif not can_hold_preferences(heading, ()):
+        elif not can_hold_preferences(heading, ()) or counts_ballots(heading, cells):
             continue
         elif k not in dates:
             is_last = k == len(header) - 1
@@ -91,13 +92,10 @@ def check_choice_columns(file: str, header: Sequence[str], columns: Mapping[int,
     """Check columns that are taken for a first, second and later choice only because they are filled.
 
     Raises:
-        Invalid: if the header is a response, or a column shares no answer with the others.
+        Invalid: if a column shares no answer with the others.
     """
     cells = {k: cell_words.drop_blanks(column) for k, column in columns.items()}
     spread = Counter(cell for column in cells.values() for cell in set(column))
-    if all(spread[header[k]] > (header[k] in cells[k]) and not header[k].isdecimal() for k in cells):
-        got = f"{file}: got the answer {format_for_error(header[min(cells)])} in the header"
-        raise table_error(got, "a line above the first response, such as Name,Choice 1,Choice 2")
     for k, column in cells.items():
         if column and all(spread[cell] == 1 for cell in column):
             got = f"{file}: column {format_for_error(header[k])} shares no answer with the other columns"

@@ -32,7 +32,7 @@ _WEEKDAY = re.compile(
 )
 _REJECTION = re.compile(r"not (interested|ranked|available)|unranked|no interest", re.I)
 _NO_ANSWER = re.compile(
-    r"[-\u2013\u2014/?.]+|(?-i:NA|NaN)|#?n/a|n\.a\.?|null|none|not applicable"
+    r"[-\u2013\u2014/?.]+|(?-i:NA|NaN)|#?n/a|n\.a\.?|null|none|not applicable|(under|over)[ -]?vote|skipped"
     r"|no (answer|opinion|preference|(\w+ )?choice)|(i )?don['\u2019]?t (care|mind|know)",
     re.I,
 )

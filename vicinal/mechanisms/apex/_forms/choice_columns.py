@@ -17,6 +17,8 @@ from vicinal.mechanisms.apex._forms.form_export import (
     is_name_header,
     table_error,
 )
+from vicinal.mechanisms.apex._forms.missing_header import require_header
+from vicinal.mechanisms.apex._forms.misspelt_ranks import require_all_ranks
 from vicinal.mechanisms.apex._forms.score_columns import holds_numbers
 from vicinal.mechanisms.apex._forms.score_table import is_score
 
@@ -147,7 +149,10 @@ def _find_numbered_choice_columns(table: AnswerTable) -> list[int]:
         return _find_counting_columns(table)
     if table.cells in ("ranks", "choices") and table.selects_more_than(used):
         return list(table.columns)
-    return [] if _rates_alternatives_called_choices(table, used) else used
+    if _rates_alternatives_called_choices(table, used):
+        return []
+    require_all_ranks(table.file, table.header, table.columns, used, cell_words.parse_choice_header)
+    return used
 
 
 def _only_mentions_a_rank(table: AnswerTable) -> bool:
@@ -179,14 +184,14 @@ def _find_counting_columns(table: AnswerTable) -> list[int]:
     Raises:
         Invalid: if the headers may just as well name alternatives.
     """
-    used = _order_by_counting_header(table, cell_words.parse_rank_header)
-    names_ranks = len(used) > 1
-    if not names_ranks:
-        used = _order_by_counting_header(table, cell_words.parse_option_header)
+    names_ranks = len(_order_by_counting_header(table, cell_words.parse_rank_header)) > 1
+    parse_rank = cell_words.parse_rank_header if names_ranks else cell_words.parse_option_header
+    used = _order_by_counting_header(table, parse_rank)
     if len(used) < 2 or table.selects_more_than(used):
         return []
     scores = table.holds_scores(used)
     if table.cells == "choices" or (names_ranks and (table.cells == "ranks" or not scores)):
+        require_all_ranks(table.file, table.header, table.columns, used, parse_rank)
         return used
     if table.cells is None and scores and _may_name_choices(table, used):
         expected = (
@@ -220,6 +225,7 @@ def _find_wish_columns(table: AnswerTable) -> list[int]:
         raise table_error(
             f"{table.file}: got several columns for one rank; the first choices are {got}", expected
         )
+    require_all_ranks(table.file, table.header, table.columns, used, cell_words.parse_wish_header)
     return used
 
 
@@ -284,6 +290,7 @@ def _find_unlabelled_columns(table: AnswerTable, notes: list[str]) -> list[int]:
         return _find_only_question(table, filled)
     used = _exclude_voter_names(table, filled)
     if not table.selected and len(used) > 1:
+        require_header(table.responses, used)
         check_choice_columns(table.file, table.header, {k: table.columns[k] for k in used})
     return used
 
@@ -309,6 +316,7 @@ def _find_only_question(table: AnswerTable, filled: list[int]) -> list[int]:
         return undated  # a notice says how to decide on the dates instead
     if numbers and table.holds_scores(numbers):
         return []  # the reader of scores reports too few alternatives
+    require_header(table.responses, questions)
     raise table_error(
         f"{table.file}: got no numbers, and text in the columns {table.list_headers(questions)}",
         "--columns with the question to decide; --columns FIRST SECOND ... --cells choices if the cells name "

@@ -60,7 +60,13 @@ class ExportLayout:
             notes.append(f"lines {self.heads[0][0]} to {self.heads[-1][0]} together name the alternatives")
         is_handmade = self.is_handmade
         return Responses(
-            file, header, self.body, self.separator, is_export=not is_handmade, is_handmade=is_handmade
+            file,
+            header,
+            self.body,
+            self.separator,
+            len(self.body),
+            is_export=not is_handmade,
+            is_handmade=is_handmade,
         )
 
 

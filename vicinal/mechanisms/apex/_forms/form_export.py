@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
 from vicinal.mechanisms.apex._forms.cell_words import parse_approval_mark
 from vicinal.mechanisms.apex._forms.table_options import TableOptions
+from vicinal.topologies._files.number_formats import possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
     DATE_PATTERN,
     ID_COLUMN_PATTERN,
@@ -29,6 +30,14 @@ _NAME_HEADER = re.compile(
     rf"((full|user|student|voter) ?)?name:?|.*\byour (full )?name\W*|{_ROLE_HEADER.pattern}", re.I
 )
 _EMAIL_HEADER = re.compile(r"(your |recipient )?e-?mail( address)?", re.I)
+# The headings under which forms in several languages record the respondent's own address.
+_OWN_ADDRESS_HEADER = re.compile(
+    rf"({_EMAIL_HEADER.pattern}|what is your e-?mail( address)?|user ?name|nutzername|e-?mail-?adres(se)?"
+    r"|(adresse|indirizzo|endereço de) e-?mail|adresse de messagerie|(dirección de )?correo electrónico)\W*",
+    re.I,
+)
+_PERSONAL_ID_HEADER = re.compile(r"voter|student|member|employee|user|person|household", re.I)
+_COUNT_HEADER = re.compile(r"((number|no\.?|#) of )?(votes|voters|ballots)|((vote|ballot) )?counts?", re.I)
 _VOTER_NAME_HEADERS = (
     _AGENT_HEADER,
     _FIRST_NAME_HEADER,
@@ -63,6 +72,8 @@ class Responses:
     """A table with a row for each voter. Rows can be shorter than the header.
 
     Attributes:
+        row_count: the number of filled rows below the header, with those that are left out of ``body``.
+        cut_columns: the headings, or else the numbers, of the filled columns that were removed.
         names: the indices of the columns that ``--names`` selects; None if it is not given.
         selected: the indices of the columns that ``--columns`` selects.
         is_export: whether it has the layout of Doodle and Framadate, with no heading above the names.
@@ -75,6 +86,8 @@ class Responses:
     header: list[str]
     body: Rows
     separator: str
+    row_count: int
+    cut_columns: tuple[str | int, ...] = ()
     names: tuple[int, ...] | None = None
     selected: list[int] = field(default_factory=list)
     is_export: bool = False
@@ -96,9 +109,12 @@ class Responses:
     def state_reading(
         self, voters: VoterNames, answers: Sequence[int], cells: str | Mapping[str, float]
     ) -> TableOptions:
-        """Return the options that select these columns."""
+        """Return the options that select these columns. They leave the names to the reader if stating them
+        would let one address vote twice.
+        """
         names = ["" if self.is_export and k == 0 else self.header[k] for k in voters.columns]
-        return TableOptions(names, [self.header[k] for k in answers], cells)
+        hides_addresses = self.names is None and find_address_column(self) not in (None, *voters.columns)
+        return TableOptions(None if hides_addresses else names, [self.header[k] for k in answers], cells)
 
 
 def pad_rows(header: Sequence[str], body: Rows) -> Rows:
@@ -110,7 +126,12 @@ def can_hold_preferences(name: str, cells: Sequence[str]) -> bool:
     """Return whether a column with this header and these cells can hold preferences."""
     if is_name_header(name) or REMARK_COLUMN_PATTERN.fullmatch(name) or _METADATA_HEADER.fullmatch(name):
         return False
-    return not holds_only_dates(cells)
+    return not holds_only_dates(cells) and not counts_ballots(name, cells)
+
+
+def counts_ballots(name: str, cells: Sequence[str]) -> bool:
+    """Return whether a column with this header and these cells says how many people cast each ballot."""
+    return bool(_COUNT_HEADER.fullmatch(name)) and any(map(possible_decimal_marks, cells))
 
 
 def find_grid_siblings(header: Sequence[str], columns: Sequence[int]) -> list[int]:
@@ -154,6 +175,7 @@ def _name_error(responses: Responses, heading: str, name: str, line: int, first_
     expected = "a different name in every row"
     if name:
         got += f", as in line {first_line}"
+    if names_somebody(name):
         expected += f", or {KEEP_LAST_HINT}; if these are two people, add an initial or a number to one name"
     if responses.names is None:
         expected += "; vicinal decide --names selects another column"
@@ -185,20 +207,40 @@ def identify_voter(header: str, name: str) -> str:
     return unicodedata.normalize("NFKC", name).casefold().rstrip(".")
 
 
+def names_somebody(name: str) -> bool:
+    """Return whether a cell tells who has responded, unlike an empty one or a form's "anonymous"."""
+    return bool(name) and not name.casefold().startswith(("anonym", "anónim", "anonim"))
+
+
+def may_number_responses(heading: str) -> bool:
+    """Return whether a heading is one such as "ID", under which one person may have several numbers."""
+    return bool(ID_COLUMN_PATTERN.fullmatch(heading)) and not _PERSONAL_ID_HEADER.match(heading)
+
+
+def find_address_column(responses: Responses) -> int | None:
+    """Return the column with the respondents' own email addresses in a padded table, or None."""
+    headed = (k for k, heading in enumerate(responses.header) if _OWN_ADDRESS_HEADER.fullmatch(heading))
+    return next((k for k in headed if any("@" in cell for cell in responses.column(k))), None)
+
+
 def find_identity_columns(responses: Responses) -> tuple[Sequence[int], int | None]:
     """Return the columns that identify a person by their headers or by ``--names``, and the column of email
     addresses.
 
-    Addresses take precedence over ids, because forms also number their responses.
+    Addresses take precedence over the ids with which forms number their responses.
     """
-    columns = {k: responses.column(k) for k in range(len(responses.header))}
-    agent, first, last, name, identifier, email = _classify_name_columns(responses.header, columns)
-    email = [k for k in email if any("@" in cell for cell in columns[k])]
-    guessed = [*agent, *name][:1] or [*first[:1], *last[:1]] or [*email, *identifier][:1]
-    address = next(iter(email), None)
+    header = responses.header
+    columns = {k: responses.column(k) for k in range(len(header))}
+    agent, first, last, name, identifier, _ = _classify_name_columns(header, columns)
+    address = find_address_column(responses)
+    personal = [k for k in identifier if not may_number_responses(header[k])]
+    others = [*personal, *([] if address is None else [address]), *identifier]
+    guessed = [*agent, *name][:1] or [*first[:1], *last[:1]] or others[:1]
     if responses.names is None:
         return guessed, address
-    numbers_responses = any(k in identifier and _are_all_different(columns[k]) for k in responses.names)
+    numbers_responses = any(
+        may_number_responses(header[k]) and _are_all_different(columns[k]) for k in responses.names
+    )
     return (guessed if numbers_responses else responses.names), address
 
 
@@ -243,7 +285,14 @@ def _find_name_columns(responses: Responses, answers: Sequence[int]) -> tuple[in
     if responses.is_handmade and 0 in distinct:
         # As in Doodle's export, a repeated "Room no." beside the names is an answer, and no second response.
         identifier = [k for k in identifier if _are_all_different(others[k])]
-    return tuple([*agent, *name, *identifier, *distinct, *email][:1])
+    # A form's own numbers must not hide that a member has answered twice.
+    repeated = [k for k in identifier if not may_number_responses(header[k]) and _repeats_a_name(others[k])]
+    return tuple([*agent, *name, *repeated, *identifier, *distinct, *email][:1])
+
+
+def _repeats_a_name(cells: Sequence[str]) -> bool:
+    names = list(filter(names_somebody, cells))
+    return len(set(names)) < len(names)
 
 
 def _are_all_different(cells: Sequence[str]) -> bool:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.mechanisms.apex._forms import cell_words, form_export
+from vicinal.mechanisms.apex._forms.ballot_count import count_ballots
 from vicinal.mechanisms.apex._forms.preference_files import PreferenceFile
 from vicinal.mechanisms.apex._forms.responses import read_poll_responses
 from vicinal.mechanisms.apex._forms.score_columns import holds_numbers
@@ -94,31 +95,38 @@ def parse_poll(file: str, text: str, options: TableOptions, notes: list[str]) ->
 def _tabulate(poll: _Poll, marks: _Marks, notes: list[str]) -> PreferenceFile:
     """Return each voter's scores, with notices on the marks and on the unread columns."""
     names = tuple(poll.responses.header[k] for k in poll.used)
-    if twice := [name for name, count in Counter(names).items() if count > 1]:
+    if twice := [name for name, times in Counter(names).items() if times > 1]:
         got = f"{poll.responses.file}: got {format_for_error(twice[0])} twice"
         raise form_export.table_error(got, "different alternatives")
-    voters = form_export.find_voter_names(poll.responses, poll.used)
+    count = count_ballots(poll.responses, poll.used)
+    voters = count.voters
     notes += _describe_marks(poll.scores, marks)
-    for k, name in enumerate(poll.responses.header):
-        if k not in (*poll.used, *voters.columns) and (name or any(row[k] for _, row in poll.responses.body)):
-            notes.append(_describe_unread_column(poll.responses, k, marks))
+    notes += _describe_unread_columns(poll.responses, [*poll.used, *voters.columns], marks)
     rows = (tuple(poll.scores[cell] or 0.0 for cell in cells) for cells in poll.list_answers())
-    table = tuple(zip(voters.names, rows, strict=True))
+    table = count.repeat(list(zip(voters.names, rows, strict=True)))
     counted = {cell: score for cell, score in poll.scores.items() if score}
     options = poll.responses.state_reading(voters, poll.used, marks.stated or counted or "scores")
-    return PreferenceFile(names, table=table, notes=tuple(notes), marks=True, options=options)
+    return PreferenceFile(names, count.summary, table=table, notes=tuple(notes), marks=True, options=options)
 
 
-def _describe_unread_column(responses: Responses, k: int, marks: _Marks) -> str:
-    """Return a notice for a column. With numbers as marks, one that is mostly 0 may be an alternative, or
-    another question such as the number of guests.
+def _describe_unread_columns(responses: Responses, read: Sequence[int], marks: _Marks) -> list[str]:
+    """Return a notice for each unread column that may be an alternative: an empty one, or one with some of
+    the numbers that serve as marks. That may also be another question, such as the number of guests.
     """
-    notice = f"column {format_for_error(responses.header[k] or k + 1)} is not read"
-    if not responses.selected and any(
-        cell.isdecimal() and marks.is_given(cell) for cell in responses.column(k)
-    ):
-        return f"{notice}, although it holds some marks; if it is an alternative, list it in --columns"
-    return notice
+    notices = []
+    for k, heading in enumerate(responses.header):
+        if k in read or responses.selected:
+            continue
+        cells = responses.column(k)
+        name = format_for_error(heading or k + 1)
+        if heading and not any(cells):
+            notices.append(f"column {name} is empty and is not an alternative")
+        elif any(cell.isdecimal() and marks.is_given(cell) for cell in cells):
+            notices.append(
+                f"column {name} is not read, although it holds some marks; if it is an alternative, list it "
+                "in --columns"
+            )
+    return notices
 
 
 def _describe_marks(scores: Mapping[str, float | None], marks: _Marks) -> list[str]:

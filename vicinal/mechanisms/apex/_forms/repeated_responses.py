@@ -10,6 +10,7 @@ from vicinal.interface.errors import format_for_error
 from vicinal.mechanisms.apex._forms.form_export import (
     find_identity_columns,
     identify_voter,
+    names_somebody,
     table_error,
 )
 from vicinal.topologies._files.table_loading import DATE_PATTERN
@@ -42,7 +43,8 @@ def keep_last_responses(responses: Responses, notes: list[str]) -> Rows:
         )
     lines_by_person: dict[str, list[int]] = {}
     for line, cells in rows.items():
-        if person := identify_voter(header[columns[0]], " ".join(cells[k] for k in columns).strip()):
+        person = identify_voter(header[columns[0]], " ".join(cells[k] for k in columns).strip())
+        if names_somebody(person):
             lines_by_person.setdefault(person, []).append(line)
     readings = _read_timestamps(header, rows)
     replaced = set()

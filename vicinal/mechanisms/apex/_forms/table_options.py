@@ -47,8 +47,9 @@ class TableOptions:
     def format_arguments(self) -> str:
         """Return ``--names``, ``--columns`` and ``--cells`` as they are typed in a shell."""
         words = []
-        for name in self.names or [NO_NAMES]:
-            words += ["--names", name]
+        if self.names is not None:
+            for name in self.names or [NO_NAMES]:
+                words += ["--names", name]
         cells = self.cells if isinstance(self.cells, str) else _format_marks(self.cells or {})
         columns = map(_guard_leading_dash, self.columns or ())
         return shlex.join([*words, "--columns", *columns, "--cells", _guard_leading_dash(cells)])

@@ -50,7 +50,7 @@ def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, o
 
 def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that gives each agent at most one item."""
-    capacity_options = parse_capacities(arguments.capacity, arguments.encoding)
+    capacity_options = parse_capacities(arguments.capacity, arguments.encoding, arguments.sheet)
     preferences = read_preferences(arguments.files[0], arguments, notes, capacities=capacity_options)
     items, scores = list(preferences.names), preferences.scores
     capacities = capacity_options.count_places(items, len(scores), notes)
@@ -204,7 +204,7 @@ def _allocate_partners(
     """
     scores = ratings.sum_pair_scores(hosts, guests)
     host_file, guest_file = (path.name for path in arguments.files)
-    capacity_options = parse_capacities(arguments.capacity, arguments.encoding)
+    capacity_options = parse_capacities(arguments.capacity, arguments.encoding, arguments.sheet)
     if unknown := capacity_options.find_unchosen_items(hosts, notes, complete=True):
         raise invalid("--capacity", format_got(unknown[0]), f"the name of a row of {host_file}")
     notes.append(
