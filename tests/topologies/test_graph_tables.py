@@ -262,7 +262,7 @@ def test_a_first_line_that_can_be_a_header_is_refused():
     assert read(text, "g.csv", columns=["src_ip", "dst_ip"]) == expected
 
 
-@pytest.mark.parametrize(("first", "other"), [("3", "the number of nodes"), ("Lines", "a title")])
+@pytest.mark.parametrize(("first", "other"), [("3", "the number of nodes or edges"), ("Lines", "a title")])
 def test_a_lone_first_word_is_a_node_only_further_down(first, other):
     assert f"If it is {other}, delete it; if it is a node, move it down" in refuse(f"{first}\n0 1\n1 2\n")
     assert f"{{{first}}}" in read(f"0 1\n1 2\n{first}\n")[1]

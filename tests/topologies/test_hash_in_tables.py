@@ -127,13 +127,39 @@ def test_a_numbered_star_keeps_its_header(read):
     assert read("#,from,to\n1,1,2\n2,1,3\n3,1,4\n").values[1] == [2, 3, 4]
 
 
-@pytest.mark.parametrize("row", ["#c,b", "c,#d", "%c,b", "c, #d"])
+@pytest.mark.parametrize("row", ["#c,b", "%c,b", " #c,b"])
 def test_below_the_header_a_comment_must_move_and_a_cell_needs_quotes(read, row):
     with pytest.raises(vicinal.ScenarioError, match=r"line 3: .* can be a comment or a cell"):
         read(f"from,to\na,b\n{row}\n")
     quoted = ",".join(f'"{cell.strip()}"' for cell in row.split(","))
     assert set(read(f"from,to\na,b\n{quoted}\n").values) == {"a", "b", *row.replace(" ", "").split(",")}
     assert read(f"# {row}\nfrom,to\na,b\n").values == {"a": ["b"], "b": ["a"]}
+
+
+def test_a_later_cell_of_a_table_is_text(read):
+    assert read("from,to,colour\n7,8,#ff0000\n8,9,#N/A\n9,7,# 1\n").values == TRIANGLE
+    assert read("from,to\na,#1\na,Shop # 2\n").values["a"] == ["#1", "Shop # 2"]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "line"),
+    [
+        ("star.adjlist", "hub,a,b, # the centre\na,c\n", 1),
+        ("star.adjlist", "hub,a,b # the centre\na,c\n", 1),
+        ("star.adjlist", "a,c\nhub,a,b,#centre\n", 2),
+        ("lines.csv", "from,to\na,b\nc,# not yet known\n", 3),
+        ("lines.csv", "from,to\na,b # new\nb,c\n", 2),
+    ],
+)
+def test_a_comment_at_the_end_of_a_row_is_never_a_neighbour(read, name, text, line):
+    with pytest.raises(vicinal.ScenarioError, match=f"In line {line}, .* or hold a comment") as refusal:
+        read(text, name)
+    node = str(refusal.value).partition(f'line {line}, "')[2].partition('"')[0]
+    assert node in read(text.replace(node, f'"{node}"'), name).values
+
+
+def test_a_comment_after_the_ends_of_an_edge_is_ignored(read):
+    assert read("from,to\n7,8, # new\n8,9\n9,7\n").values == TRIANGLE
 
 
 def test_a_quoted_cell_may_have_a_line_that_begins_with_hash(read):
@@ -152,3 +178,7 @@ COMMENTS = "".join(f"# bus {k} is in the north\n" for k in range(1000))
 def test_columns_finds_its_names_above_any_number_of_comments(read):
     text = "# id from to\n" + COMMENTS + "1 7 8\n2 8 9\n3 9 7\n"
     assert read(text, "lines.txt", columns=["from", "to"]).values == TRIANGLE
+
+
+def test_a_header_may_end_any_number_of_comments(read):
+    assert read(COMMENTS + NUMBERED).values == TRIANGLE

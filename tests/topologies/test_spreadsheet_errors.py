@@ -97,11 +97,25 @@ def test_any_other_comment_is_left_out(text):
     assert [link[:2] for link in read(text).links] == [("a", "b")]
 
 
-@pytest.mark.parametrize("text", ["agent load\na 1\n#N/A 5\nb 2\n", "agent,load\na,1\nb,#N/A\n"])
+@pytest.mark.parametrize(
+    "text", ["agent load\na 1\n#N/A 5\nb 2\n", "agent,load\na,1\nb,#N/A\n", "load,agent\n1,a\n2,#N/A\n"]
+)
 def test_an_error_in_a_table_of_agents_is_refused(text):
     Path("inputs.txt").write_text(text)
     with pytest.raises(vicinal.ScenarioError, match="line 3: '#N/A' is a spreadsheet's error"):
-        run("a b\n", overrides={"utilities.file": "inputs.txt"})
+        vicinal.run({"utilities": {"file": "inputs.txt"}}, add_weights, lockstep=True, out=False)
+
+
+def test_an_error_is_refused_as_a_parameter_but_not_in_a_column_that_is_not_read():
+    def share(table):
+        Path("houses.csv").write_text(table)
+        problem = {"utilities": "houses.csv", "capacities": [3], "lockstep": True, "out": False}
+        return vicinal.run([("a", "b")], "private-goods", **problem).allocation
+
+    table = "agent,theta,sigma,built\na,-0.5,9,1970\nb,-0.5,8,#N/A\n"
+    assert share(table) == {"a": pytest.approx([2], abs=1e-3), "b": pytest.approx([1], abs=1e-3)}
+    with pytest.raises(vicinal.ScenarioError, match="line 3: '#N/A' is a spreadsheet's error"):
+        share(table.replace(",8,", ",#N/A,"))
 
 
 @pytest.mark.parametrize("header", ["", "town,city,weight\n"])

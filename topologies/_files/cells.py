@@ -3,7 +3,6 @@
 import csv
 import re
 from collections.abc import Sequence
-from statistics import mode
 
 from vicinal.topologies._files.graph_data import UnreadableFile
 from vicinal.topologies._files.spreadsheet_errors import ERROR_VALUE, explain_error_value, is_error_value
@@ -28,7 +27,7 @@ def split_into_rows(text: str, *, blanks: bool, hash_headings: bool = False) -> 
     key of ``SEPARATOR_NAMES``.
 
     A line that begins with # or % is a comment. Unless blanks separate the cells, it must stand above the
-    header.
+    header, and any later # in a row is text.
 
     Args:
         text: the file's content.
@@ -72,28 +71,20 @@ def _drop_comments_above_header(
     above = [(k, line) for k, line in lines if k < top]
     comments = [(k, line) for k, line in above if line.lstrip().startswith("#")]
     _refuse_errors_as_comments(comments, separator, max(len(cells) for _, cells in sample))
-    # A title can have several cells too, but fewer than most rows have.
-    filled = {k: sum(bool(cell.strip()) for cell in cells) for k, cells in sample}
-    usual = mode(filled.values())
-    header = next(k for k, count in filled.items() if count >= usual)
     titles = sorted(line for line in (*plain, *headings) if line[0] < top)
-    if any(k < top for k, _ in headings):
-        header = 0
-    _refuse_comments_in_table(lines[len(above) :], separator, header)
+    _refuse_comments_in_table(lines[len(above) :], separator)
     return titles + lines[len(above) :]
 
 
-def _refuse_comments_in_table(lines: _Lines, separator: str, header: int) -> None:
-    """Refuse a row that begins with # or %, and an unquoted cell with # below the line ``header``."""
+def _refuse_comments_in_table(lines: _Lines, separator: str) -> None:
+    """Refuse a row that begins with # or %, which can be a row of data or one that was commented out."""
     mark = re.escape(separator)
-    quoted = r'"[^"]*(?:""[^"]*)*"'
-    pattern = rf"^ *([#%][^{mark}\n]*)|(?:^|{mark}) *(?:{quoted}|(?!{mark})(#[^{mark}\n]*))"
+    quoted = r'"[^"]*(?:""[^"]*)*"'  # its further lines begin no rows
+    pattern = rf"^ *([#%][^{mark}\n]*)|(?:^|{mark}) *{quoted}"
     text = "\n".join(line for _, line in lines)
     for match in re.finditer(pattern, text, re.MULTILINE):
-        if cell := (match[1] or match[2] or "").strip():
+        if cell := (match[1] or "").strip():
             k = lines[text.count("\n", 0, match.start())][0]
-            if match[2] and k <= header:
-                continue
             if is_error_value(cell):
                 raise explain_error_value(k, cell)
             raise UnreadableFile(

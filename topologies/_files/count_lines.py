@@ -1,7 +1,8 @@
-"""Recognise a first line that may count the nodes and edges of a list, instead of being an edge."""
+"""Recognise a line that may count the nodes or edges of a list, instead of being an edge or a node."""
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise, takewhile
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -13,7 +14,7 @@ _SECTION_COUNTS = re.compile(r"\s*[#%]?\s*([0-9]{1,9})[ \t,;|]+([0-9]{1,9})[ \t,
 
 def describe_line_of_counts(graph: GraphData, table: TableReading) -> str | None:
     """Return both readings of such a line and the edits that settle them, or None if there is none."""
-    return _describe_sections(table) or _describe_counts(graph, table)
+    return _describe_sections(table) or _describe_counts(graph, table) or _describe_lone_count(graph, table)
 
 
 def _describe_sections(table: TableReading) -> str | None:
@@ -55,6 +56,35 @@ def _describe_counts(graph: GraphData, table: TableReading) -> str | None:
     if _is_edge_count(edges, links) and _is_node_count(nodes, links, edges):
         return f"{start} of the others. If it counts them, delete it; if not, move it down"
     return None
+
+
+def _describe_lone_count(graph: GraphData, table: TableReading) -> str | None:
+    """Name a number that stands alone above the edges, and would be a node that has none.
+
+    Counts begin a file, or stand directly above its edges. Numbers that ascend are a list of nodes.
+    """
+    leading = list(takewhile(lambda row: sum(map(bool, row[1])) == 1, table.rows))
+    if table.columns.row >= 0 or len(leading) == len(table.rows):
+        return None
+    names = [cells[0] for _, cells in leading]
+    ends = {end for link in graph.links for end in link[:2]}
+    lists_all_nodes = ends.issubset(names)
+    if _ascend(names if lists_all_nodes else [*names, table.rows[len(leading)][1][0]]):
+        return None
+    numbers = {line: cells[0] for line, cells in (*leading[:2], *leading[-1:]) if _is_count(cells[0])}
+    node_counts = (len(ends), len(graph.nodes) - 1, len(graph.nodes) - 2)  # without the counts themselves
+    counts = [x for x in numbers.values() if int(x) in node_counts or _is_edge_count(int(x), graph.links)]
+    for line, name in numbers.items():
+        if name not in ends and (name in counts if lists_all_nodes else counts):
+            return (
+                f"{table.quote_line(line)} shares no node with the other lines. If it is the number of nodes "
+                "or edges, delete it; if it is a node, move it down to the end"
+            )
+    return None
+
+
+def _ascend(names: Sequence[str]) -> bool:
+    return all(map(_is_count, names)) and all(int(a) < int(b) for a, b in pairwise(names))
 
 
 def _is_edge_count(count: int, links: Sequence[FileEdge]) -> bool:

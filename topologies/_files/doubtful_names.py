@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 _BRACKETS = (("(", ")"), ("[", "]"), ("{", "}"))
 _CUT_WORD = re.compile(r"([^\s#]+)#\S*")
+_COMMENT = re.compile(r"(?:^| )#(?: |$)")
 _SEVERAL_CELLS = re.compile(r"[,;|]| \S+ ")  # another separator, or three words
 
 
@@ -28,6 +29,7 @@ def describe_fragment(graph: GraphData, table: TableReading) -> str | None:
     return (
         _describe_broken_name(graph, table)
         or _describe_cut_name(graph, table)
+        or _describe_comment(graph, table)
         or _describe_second_separator(graph, table)
     )
 
@@ -67,6 +69,30 @@ def _describe_cut_name(graph: GraphData, table: TableReading) -> str | None:
                 return (
                     f"In line {line}, {format_for_error(word)} can be a name, or end in a comment. Put a "
                     "name in double quotes, and a blank before a comment"
+                )
+    return None
+
+
+def _describe_comment(graph: GraphData, table: TableReading) -> str | None:
+    """Name a node that may be, or end in, a comment at the end of a row with separators.
+
+    Under a header, each column has a meaning, so only a # between blanks raises that doubt.
+    """
+    if graph.separator == " " or "#" not in table.text:
+        return None
+    lines = table.text.split("\n")
+    has_header = table.columns.row >= 0
+    names_have_hash = has_header or any("#" in cells[0] for _, cells in table.rows)
+    for line, cells in table.rows:
+        for node in cells[1:]:
+            if "#" not in node or node not in graph.nodes or f'"{node}"' in lines[line - 1]:
+                continue
+            name, *comment = _COMMENT.split(node, maxsplit=1)
+            is_comment = bool(comment) and (not name or name in graph.nodes or not names_have_hash)
+            if is_comment or (node.startswith("#") and not has_header):
+                return (
+                    f"In line {line}, {format_for_error(node)} can be a name, or hold a comment. Put a name "
+                    "in double quotes, and move a comment to the top of the file"
                 )
     return None
 
