@@ -68,14 +68,14 @@ def test_links_can_be_nodes_with_any_name(needs):
     assert run(loaded).allocation == {i: [0.5] for i in "abc"}
 
 
-def test_a_link_with_a_space_in_its_name_gets_an_id():
+def test_a_link_with_a_space_in_its_name_keeps_it():
     problem = {
         "capacities": {"Main feeder": 2.0},
         "utilities": {i: {"family": "log", "w": 1.0} for i in "abc"},
     }
     loaded = scenario_from_arguments(nx.path_graph("abc"), agent="unicast", **problem)
-    assert loaded.spec.environment.links["Main_feeder"].capacity == 2.0
-    assert any('"Main feeder" as Main_feeder' in note for note in loaded.notes)
+    assert loaded.spec.environment.links["Main feeder"].capacity == 2.0
+    assert not loaded.notes
 
 
 def test_partners_are_nodes_and_rounds_are_not_decisions(capsys):

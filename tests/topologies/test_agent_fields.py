@@ -103,8 +103,8 @@ def test_flows_and_links_have_any_names(graph):
     problem = {"utilities": utilities, "environment": {"links": links}, "agent": "unicast"}
     result = vicinal.run(graph, **problem, lockstep=True, plot=False)
     assert [result.allocation[name][0] for name in utilities] == pytest.approx([2, 6], rel=1e-4)
-    assert result.link_prices == pytest.approx({"main_line": 1 / 2})
-    assert any('"main line" as main_line' in notice for notice in result.notices)
+    assert result.link_prices == pytest.approx({"main line": 1 / 2})
+    assert not result.notices
 
 
 @pytest.mark.extended("runs a mechanism")
@@ -119,10 +119,11 @@ def test_a_network_market_has_any_names(nodes):
     assert result.prices["toll road"] == pytest.approx(0.75, rel=1e-4)
 
 
-def test_a_name_beside_its_id_is_refused():
-    environment = {"links": {"a b": 1, "a_b": 2}, "needs": {"x": ["a b"], "y": ["a_b"]}}
-    with pytest.raises(vicinal.ScenarioError, match='"a b" would get the id a_b, which is in use'):
-        vicinal.run(HUB, environment=environment, agent="maxmin", lockstep=True)
+def test_a_name_and_its_likely_id_are_two_links():
+    environment = {"links": {"a b": 1, "a_b": 2}, "needs": {"x": ["a b"], "y": ["a_b"], "z": ["a b", "a_b"]}}
+    result = vicinal.run(HUB, environment=environment, agent="trading-post", lockstep=True, out=False)
+    assert result.used == pytest.approx({"a b": 1, "a_b": 1}, rel=1e-3)
+    assert result.allocation["x"][0] + result.allocation["z"][0] == pytest.approx(1, rel=1e-3)
 
 
 @pytest.mark.extended("runs a mechanism")

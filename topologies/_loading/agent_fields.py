@@ -9,7 +9,6 @@ import networkx as nx
 from pydantic import BaseModel
 
 from vicinal.broker.topics import LEVEL
-from vicinal.interface.errors import format_for_error, invalid
 from vicinal.topologies._files.naming import assign_agent_ids, replace_control_characters
 from vicinal.topologies._sections.value_types import AgentId, format_node
 
@@ -56,19 +55,12 @@ class NodeTranslator:
         return value
 
     def assign_missing_ids(self) -> dict[str, str]:
-        """Give an id to each name so far that is no node, for later translations. Return id -> name.
-
-        Raises:
-            Invalid: if such an id is in use, since it may or may not mean the same as the name.
-        """
-        ids = assign_agent_ids(sorted(self._unknown_names))
-        if not ids:
+        """Give an id to each name so far that is no node, for later translations. Return id -> name."""
+        names = sorted(self._unknown_names)
+        if not names:
             return {}
-        taken = self._seen_ids.union(self._ids.values())
-        for name, new_id in ids.items():
-            if new_id in taken:
-                got = f"the name {format_for_error(name)} would get the id {new_id}, which is in use"
-                raise invalid("environment", got, "one spelling for each name, or names that differ more")
+        assigned = assign_agent_ids([*names, *self._seen_ids.union(self._ids.values())])
+        ids = {name: assigned[name] for name in names}
         self._ids.update(ids)
         return {new_id: name for name, new_id in ids.items()}
 

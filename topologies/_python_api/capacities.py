@@ -8,6 +8,7 @@ from typing import Any
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._python_api.named_links import assign_link_ids
+from vicinal.topologies._sections.key_paths import LINK_NAMES
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies._tables.agent_table import is_file_reference, to_builtins_keeping_labels
 from vicinal.topologies._tables.agent_table import read_agent_table as read_table
@@ -35,11 +36,18 @@ def translate_capacities(
     if "capacities" in values:
         labelled = _capacities_by_name(to_builtins_keeping_labels(capacities))
         values = environment.shared_capacity_settings(labelled, list(nodes))
-    if "links" not in values:
+    if "links" not in values or not environment._links_need_ids:
         return CapacitySettings(values)
-    link_ids = assign_link_ids(amounts, nodes, notes)
+    link_ids = assign_link_ids(amounts, nodes)
     by_id = {link_ids[str(name)]: amount for name, amount in amounts.items()}
-    return CapacitySettings(environment.shared_capacity_settings(by_id, list(nodes)), link_ids)
+    values = environment.shared_capacity_settings(by_id, list(nodes))
+    names = {i: name for name, i in link_ids.items() if i != name and i not in nodes}
+    if names and LINK_NAMES in environment.section.model_fields:
+        values[LINK_NAMES] = names
+    elif names:
+        changed = [f"{format_for_error(name)} as {i}" for i, name in names.items()]
+        notes.append(f"links appear under their ids: {format_name_list(changed)}")
+    return CapacitySettings(values, link_ids)
 
 
 def refuse_overwriting(section: Mapping[str, Any], settings: CapacitySettings) -> None:

@@ -5,23 +5,15 @@ graph nodes.
 from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
-from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.topologies._files.naming import assign_agent_ids
 
 
-def assign_link_ids(
-    names: Iterable[object], nodes: Mapping[str, Hashable], notes: list[str]
-) -> dict[str, str]:
+def assign_link_ids(names: Iterable[object], nodes: Mapping[str, Hashable]) -> dict[str, str]:
     """Map each link's name to a valid id. A link that is a node of the graph gets that node's id."""
     link_names = [str(name) for name in names]
     node_ids = {str(node): i for i, node in nodes.items()}
     generated_ids = assign_agent_ids([*nodes, *link_names])
-    ids = {name: node_ids.get(name, generated_ids[name]) for name in link_names}
-    if changed := [
-        f"{format_for_error(name)} as {i}" for name, i in ids.items() if i != name and name not in node_ids
-    ]:
-        notes.append(f"links appear under their ids: {format_name_list(changed)}")
-    return ids
+    return {name: node_ids.get(name, generated_ids[name]) for name in link_names}
 
 
 def replace_link_names_with_ids(needs: Any, ids: Mapping[str, str]) -> None:

@@ -6,12 +6,17 @@ from typing import Any, NamedTuple
 
 from vicinal.interface.errors import ScenarioError, format_key_path
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
+from vicinal.node._user_code.nodes import key_from_json
 from vicinal.node._user_code.typed_json import add_key, find_tag, open_tuple
 
 _SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)|([^.]*)""")
 _INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")
 _INDEX = re.compile(r"-?\d{1,18}")
 _MAX_SEGMENTS = 256  # validation refuses deeper tables anyway
+# The sections in which a scenario that has been loaded has ids for the names that the user wrote.
+_SECTIONS_WITH_IDS = ("environment", "utilities", "learning")
+# The key of ``[environment]`` that has the names of such links as have ids, but are no agents.
+LINK_NAMES = "link_names"
 
 KeyPath = tuple[str | int, ...]
 
@@ -64,11 +69,20 @@ def split_key(dotted: str) -> list[str]:
     return segments
 
 
+def list_noted_names(data: Mapping[str, Any]) -> dict[str, str]:
+    """Return id -> name for the agents and links that a scenario has noted when it was loaded before."""
+    links = look_up(data, ("environment", LINK_NAMES))
+    nodes = look_up(data, ("topology", "native_nodes"))
+    pairs = [*(links.items() if isinstance(links, dict) else ()), *(nodes if isinstance(nodes, list) else ())]
+    return {str(x[0]): str(key_from_json(x[1])) for x in pairs if isinstance(x, list | tuple) and len(x) == 2}
+
+
 def find_place(data: dict[str, Any], segments: list[str], description: str) -> Place:
     """Return the place that a split key names, and create the tables on the way to it.
 
     ``w[1]`` and ``w.1`` name an entry of the list ``w``. If there is no such entry, ``w[1]`` is a plain name.
     A packed tuple counts as a list. The entries of an array are noted beside its reference, until it is read.
+    An agent's name leads to the entry that has its id.
 
     Raises:
         ScenarioError: starting with ``description``, if the key crosses a value that has no such part.
@@ -80,12 +94,16 @@ def find_place(data: dict[str, Any], segments: list[str], description: str) -> P
     container: Any = data
     path: list[str | int] = []
     known = 0
+    names = list_noted_names(data) if segments[0] in _SECTIONS_WITH_IDS else {}
+    ids = {name: agent for agent, name in names.items()}
     for segment in segments:
         if path:
             container = open_tuple(
                 container.setdefault(path[-1], {}) if isinstance(container, dict) else container[path[-1]]
             )
-        *steps, last = _list_steps(container, segment, f"{description}: {format_key_path(path)}")
+        is_name = isinstance(container, dict) and segment not in container and ids.get(segment) in container
+        key = ids[segment] if is_name else segment
+        *steps, last = _list_steps(container, key, f"{description}: {format_key_path(path)}")
         for step in steps:
             container = open_tuple(
                 container.setdefault(step, {}) if isinstance(container, dict) else container[step]

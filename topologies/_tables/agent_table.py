@@ -72,6 +72,7 @@ def read_agent_table(
     Args:
         table: a dict or pandas Series from agent to data, an array in the order of ``nodes``, a list of
             records, a pandas, polars or Arrow-compatible frame, a path, or a dict with the key ``file``.
+            A list of ``AgentRow`` has been read already.
         key: the table's name in error messages.
         nodes: agent id -> node, if the graph is known.
         folder: the base of a relative path.
@@ -82,11 +83,15 @@ def read_agent_table(
     Raises:
         Invalid: if the table has an unsupported type or does not identify the agents.
     """
+    if isinstance(table, list) and table and isinstance(table[0], AgentRow):
+        return table
     notes = [] if notes is None else notes
     needs_names = not isinstance(table, Mapping) or is_file_reference(table)
     names = {normalise_name(str(name)) for pair in (nodes or {}).items() if needs_names for name in pair}
     if isinstance(table, str | Path) or (is_file_reference(table) and "file" not in names):
-        return _read_file(_validate_file(table, key), folder, key, names, notes, is_positional=is_positional)
+        return _read_file(
+            validate_file_reference(table, key), folder, key, names, notes, is_positional=is_positional
+        )
     if isinstance(table, Mapping):
         return [AgentRow("", agent, to_builtins_keeping_labels(values)) for agent, values in table.items()]
     if hasattr(table, "iloc") and table.ndim == 1:
@@ -140,7 +145,8 @@ def is_file_reference(table: object) -> bool:
     return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
 
 
-def _validate_file(table: object, key: str) -> AgentTableFile:
+def validate_file_reference(table: object, key: str) -> AgentTableFile:
+    """Return how to read a table, given its path or a dict with the key ``file``. Raises ``Invalid``."""
     keys = to_builtin_types(table) if isinstance(table, Mapping) else {"file": table}
     try:
         return AgentTableFile.model_validate(keys | {"file": str(keys["file"])})

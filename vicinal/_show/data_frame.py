@@ -187,7 +187,7 @@ def _align_columns(
     required_rows: Iterable[str] = (),
 ) -> dict[str, list[object]]:
     present = {row for column in columns.values() for row in column}.union(required_rows)
-    nodes = result.nodes if row_kind == "agent" else {}
+    nodes = result.nodes if row_kind == "agent" else result.presentation.get("link_names", {})
     rows = [*(row for row in nodes if row in present), *sorted(present - nodes.keys())]
     return {
         row_kind: [nodes.get(row, row) for row in rows],

@@ -20,6 +20,8 @@ INITIAL_PREFIX = "initial."
 _MAX_NAME_BYTES = 80 * MAX_COLUMNS
 # A protocol may make up a new name in every round.
 _MAX_NOTICES = 8
+# Among 10,000 names, two share this many hexadecimal digits by a chance of 2e-7.
+_DIGEST_LENGTH = 12
 
 
 def is_measurement_name(name: object) -> bool:
@@ -30,6 +32,22 @@ def is_measurement_name(name: object) -> bool:
         len(name) <= MAX_NAME_LENGTH
         or len(_strip_index(name).removeprefix(INITIAL_PREFIX)) <= MAX_NAME_LENGTH
     )
+
+
+@functools.lru_cache(maxsize=MAX_COLUMNS)
+def name_measurement(kind: str, subject: str) -> str:
+    """Return ``kind.subject``, for a subject that a user has named, such as a link.
+
+    If the recorder would refuse that name, or take it for an entry of another, it is cut and gets a digest.
+    """
+    name = f"{kind}.{subject}"
+    if len(name) <= MAX_NAME_LENGTH and name.isprintable() and "." not in subject:
+        return name
+    import hashlib
+
+    digest = hashlib.sha256(subject.encode(errors="backslashreplace")).hexdigest()[:_DIGEST_LENGTH]
+    readable = "".join(c if c.isprintable() and c != "." else "_" for c in subject)
+    return f"{kind}.{readable}"[: MAX_NAME_LENGTH - _DIGEST_LENGTH - 1] + f"~{digest}"
 
 
 def _strip_index(name: str) -> str:

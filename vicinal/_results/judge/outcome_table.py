@@ -19,6 +19,9 @@ from vicinal.interface._declarations.overrides import is_outdated
 from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, OutcomeTable
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.topologies._files.naming import replace_control_characters
+from vicinal.topologies._loading.link_ids import name_links
+from vicinal.topologies._sections.key_paths import LINK_NAMES
 
 if TYPE_CHECKING:
     from vicinal.interface._run_data.component import Component
@@ -121,8 +124,11 @@ def describe_outcome(
             names = {"good": goods}
     if loaded.family._last_columns and not is_outdated(loaded.family, "_last_columns", ("judge",)):
         presentation["last"] = [asdict(ColumnLayout(x.name, x.key)) for x in loaded.family._last_columns]
+    if link_names := name_links(loaded, legend.links):
+        presentation[LINK_NAMES] = link_names
     return presentation | {
-        "labels": loaded.labels | loaded.graph.graph.get("outcome_labels", {}),
+        "labels": loaded.labels | {i: _label_flow(i, loaded, route) for i, route in legend.routes.items()},
+        **({"routes": {i: " > ".join(x) for i, x in legend.routes.items()}} if legend.routes else {}),
         "roles": dict(legend.roles),
         "suppliers": sorted(legend.givers),
         "names": names,
@@ -130,6 +136,13 @@ def describe_outcome(
         **({"units": units} if units else {}),
         **({"readings": list(map(str, loaded.readings))} if loaded.readings else {}),
     }
+
+
+def _label_flow(agent: str, loaded: LoadedScenario, route: Sequence[str]) -> str:
+    """Return a flow's name and its ends. The ends alone are its label in the graph, unless it has another."""
+    ends = replace_control_characters(f"{route[0]} to {route[-1]}")
+    label = loaded.labels.get(agent, ends)
+    return f"{agent if label == ends else label}: {ends}"
 
 
 def compute_utilities(loaded: LoadedScenario, numbers: Mapping[str, Any]) -> dict[str, float]:
@@ -171,6 +184,8 @@ def build_outcome_table(presentation: Mapping[str, Any], numbers: Mapping[str, A
             NamedColumn(name, "private", {"": x}) for name, x in derived.items() if name not in declared
         ]
     named += _fill_columns(presentation.get("last", ()), numbers, labels)
+    if routes := presentation.get("routes"):
+        named.append(NamedColumn("route", "text", {"": {i: routes[i] for i in agents if i in routes}}))
     rows = {agent: {name: values.get(agent) for name, values in declared.items()} for agent in agents}
     suppliers = frozenset(presentation.get("suppliers", ()))
     return OutcomeTable(tuple(declared), rows, presentation["payment"], tuple(named), labels, suppliers)

@@ -1,5 +1,6 @@
 """The static data of a run, read from its directory: agents, graph and private inputs."""
 
+import itertools
 import json
 import platform
 from collections.abc import Mapping
@@ -21,6 +22,7 @@ from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
 from vicinal.interface._lookup.importable import name_for_display
 from vicinal.topologies._graphs.agent_names import name_agent
+from vicinal.topologies._loading.link_ids import name_links
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
 if TYPE_CHECKING:
@@ -109,7 +111,7 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         **_describe_target(quantity),
         **_describe_drawn_agents(loaded, legend, index_of),
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
-        "network": _describe_shared_links(legend, index_of),
+        "network": _describe_shared_links(legend, index_of, name_links(loaded, legend.links)),
         **describe_drawing(loaded._stored_attributes, agents, edges, loaded.nodes),
         **({"traced": True} if loaded.spec.record.trace else {}),
     }
@@ -209,17 +211,23 @@ def _describe_drawn_agents(
     }
 
 
-def _describe_shared_links(legend: Legend, index_of: Mapping[str, int]) -> dict[str, object]:
+def _describe_shared_links(
+    legend: Legend, index_of: Mapping[str, int], labels: Mapping[str, str]
+) -> dict[str, object]:
     """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
-    named locations, also lay those out on a map.
+    named locations, also lay those out on a map, with the routes through them.
     """
-    ends = sorted({location for link in legend.links for location in link.ends or ()})
+    edges = [link.ends for link in legend.links if link.ends is not None]
+    edges += (edge for route in legend.routes.values() for edge in itertools.pairwise(route))
+    link_graph = nx.DiGraph(edges)
+    ends = sorted(link_graph)
     location_index: dict[str, int] = {location: k for k, location in enumerate(ends)}
-    link_graph = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
+    routes = {index_of[i]: route for i, route in legend.routes.items() if i in index_of}
     return {
         "links": [
             {
                 "name": link.name,
+                "label": labels.get(link.name, link.name),
                 "capacity": link.capacity,
                 "users": [[index_of[i], a] for i, a in sorted(link.users.items()) if i in index_of],
                 "ends": [location_index[location] for location in link.ends]
@@ -229,6 +237,7 @@ def _describe_shared_links(legend: Legend, index_of: Mapping[str, int]) -> dict[
             for link in legend.links
         ],
         "names": ends,
+        "routes": {str(k): [location_index[location] for location in route] for k, route in routes.items()},
         "places": lay_out_graph(link_graph, ends).round(4).tolist() if ends else [],
     }
 

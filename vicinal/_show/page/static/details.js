@@ -73,6 +73,8 @@ export class Details {
     const near = [...new Set([...this.tells[i], ...this.hears[i]])];
     said.push(this.table([i, ...near.slice(0, MOST)], i));
     if (near.length > MOST) said.push(element("p", `and ${formatCount(near.length - MOST, "more neighbour")}`));
+    const way = network?.routeOf(i) ?? [];
+    if (way.length) said.push(element("h3", "Its route"), element("p", way.join(" → ")));
     const route = network?.links.filter(({ users }) => users.some(([user]) => user === i)) ?? [];
     if (route.length) said.push(element("h3", "Its links"), this.links(route.map((link) => link.name), network));
     return { title: name(i), said };
@@ -96,7 +98,7 @@ export class Details {
     const said = [this.links([name], network)];
     if (link.users.length) said.push(element("h3", "Users of this link"), this.table(link.users.map(([i]) => i)));
     else said.push(element("p", "The users of this link are private."));
-    return { title: name, said };
+    return { title: link.label, said };
   }
 
   // Without a trace, only the mechanism's description of its messages is known.
@@ -160,7 +162,7 @@ export class Details {
     for (const name of names) {
       const load = network.value("loads", name);
       const price = network.value("prices", name) ?? network.prices?.get(name);
-      const button = element("button", name);
+      const button = element("button", network.links.find((link) => link.name === name).label);
       button.type = "button";
       button.addEventListener("click", () => this.choose({ link: name }));
       const first = element("th");

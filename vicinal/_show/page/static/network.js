@@ -1,4 +1,4 @@
-// The shared links view: a map and a table with the load and price of each link.
+// The shared links view: a map and a table with the load and price of each link, and the route of the chosen flow.
 
 import { number, onResize } from "./data.js";
 import { element } from "./verdict.js";
@@ -28,16 +28,18 @@ export class Network {
       line.addEventListener("click", () => this.choose(link.name));
       return line;
     });
-    this.spots = names.map((name) => {
+    this.spots = names.map(() => {
       const spot = drawn("g", { class: "place" });
       spot.append(drawn("circle", { r: 5 }), drawn("text", {}));
-      if (names.length <= NAMED) spot.lastChild.textContent = name;
       return spot;
     });
-    this.map.replaceChildren(...this.lines, ...this.spots);
+    // A route also passes edges that are no links, because their one user can never fill them.
+    this.routes = drawn("path", { class: "routes", fill: "none" });
+    this.way = drawn("path", { class: "way", fill: "none" });
+    this.map.replaceChildren(this.routes, this.way, ...this.lines, ...this.spots);
     this.rows = this.links.map((link) => {
       const row = element("tr");
-      const name = element("button", link.name);
+      const name = element("button", link.label);
       name.type = "button";
       name.addEventListener("click", () => this.choose(link.name));
       const load = element("td");
@@ -63,6 +65,9 @@ export class Network {
     const ys = scaled(1, height, 26);
     const at = scaled(0, width, 52).map((x, k) => [x, ys[k]]);
     this.spots.forEach((spot, k) => spot.setAttribute("transform", `translate(${at[k].join()})`));
+    this.at = at;
+    set(this.routes, { d: Object.values(this.run.network.routes).map((route) => this.trace(route)).join("") });
+    this.showWay();
     const middles = [];
     this.links.forEach(({ ends }, k) => {
       if (ends === null) return;
@@ -77,6 +82,27 @@ export class Network {
       const hides = (y) => middles.some((middle) => Math.abs(middle[0] - at[k][0]) < reach && Math.abs(middle[1] - y) < TEXT_HEIGHT);
       set(name, { y: hides(at[k][1] - NAME_OFFSET) && !hides(at[k][1] + NAME_OFFSET) ? NAME_OFFSET + 4 : 4 - NAME_OFFSET });
     });
+  }
+
+  // Return the path data of a line through these nodes.
+  trace(nodes) {
+    return nodes.map((node, k) => `${k ? "L" : "M"}${this.at[node].join()}`).join("");
+  }
+
+  // Mark the route of the chosen agent, and name its nodes even on a crowded map.
+  showWay() {
+    const { names, routes } = this.run.network;
+    const way = routes[this.agent] ?? [];
+    if (this.at) set(this.way, { d: this.trace(way) });
+    this.spots.forEach(({ lastChild: name }, k) => {
+      name.textContent = names.length <= NAMED || way.includes(k) ? names[k] : "";
+    });
+  }
+
+  // Return the names of the nodes that an agent's flow passes, or none if it has no route.
+  routeOf(agent) {
+    const { names, routes } = this.run.network;
+    return (routes[agent] ?? []).map((node) => names[node]);
   }
 
   // Return a link's load or price in the current round, or undefined if unknown.
@@ -95,10 +121,11 @@ export class Network {
     return `${hasLoads ? "Width: fraction of the capacity in use; orange: full. " : ""}The number is the link's price.`;
   }
 
-  // Update the view. `prices` holds the prices of links that are agents, and `route` the selected agent's
-  // links.
-  show({ round, chosen, route, prices }) {
-    Object.assign(this, { round, chosen, route, prices });
+  // Update the view. `prices` holds the prices of links that are agents, and `route` the links of the
+  // selected `agent`.
+  show({ round, chosen, agent, route, prices }) {
+    Object.assign(this, { round, chosen, agent, route, prices });
+    this.showWay();
     this.box.querySelector(".quiet").textContent = this.caption;
     this.links.forEach(({ name }, k) => {
       const load = this.value("loads", name);

@@ -78,7 +78,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     group = f"{found.mechanism}: guarantees"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
     text = f"largest relative overload at the end or in a recorded round; fullest link: {busiest}"
-    yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
+    yield measured(FEASIBILITY, found.overshoot, 0.0, text, found.numbers.get("overloaded_edge"), group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(
         TAXES,

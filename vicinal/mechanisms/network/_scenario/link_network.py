@@ -11,18 +11,17 @@ import networkx as nx
 
 from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_name_list, invalid
 from vicinal.mechanisms.network._protocol.agent.quote_flood import numbers_per_link
-from vicinal.mechanisms.network._scenario.backbone import (
-    build_backbone,
-    find_flow_path,
-    flows_from_traffic_demands,
-    link_name,
-)
+from vicinal.mechanisms.network._scenario.backbone import build_backbone
+from vicinal.mechanisms.network._scenario.flows import flows_from_traffic_demands, list_groups, route_flows
+from vicinal.mechanisms.network._scenario.link_names import choose_distinct_names, list_edges, name_edges
+from vicinal.node._user_code.nodes import key_to_json
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.mechanisms.network._protocol.schema import (
         ConstraintParameters,
+        FlowRoute,
         GroupParameters,
         LinkParameters,
         NetworkInput,
@@ -30,7 +29,11 @@ if TYPE_CHECKING:
         ResolvedLink,
         ValuationParameters,
     )
-    from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection, LinkMechanismSection
+    from vicinal.mechanisms.network._scenario.sections import (
+        FlowSection,
+        LinkEnvironmentSection,
+        LinkMechanismSection,
+    )
 
 # In the linear mechanism, each agent must demand at least a small amount. By default, all these
 # minimum demands together use at most this fraction of any link's capacity.
@@ -47,7 +50,7 @@ class LinkNetwork:
         agents: all users of links and members of groups, sorted.
         notes: remarks on items that were merged or dropped when the backbone file was read.
         demands: for agents created from that file's traffic demands, their volume relative to the mean.
-        labels: a text naming each flow's source and destination.
+        routes: each flow's way through the backbone.
     """
 
     links: dict[str, ResolvedLink]
@@ -55,7 +58,7 @@ class LinkNetwork:
     agents: tuple[str, ...]
     notes: tuple[str, ...] = ()
     demands: dict[str, float] = field(default_factory=dict)
-    labels: dict[str, str] = field(default_factory=dict)
+    routes: dict[str, FlowRoute] = field(default_factory=dict)
 
 
 def resolve_link_network(
@@ -80,30 +83,83 @@ def resolve_link_network(
             "has only one of backbone and flows",
             "both, or explicit links in environment.links",
         )
-    links = {
-        name: _resolve_explicit_link(environment, name, mechanism.variant)
-        for name in sorted(environment.links)
-    }
-
     notes: tuple[str, ...] = ()
     demands: dict[str, float] = {}
+    routes: dict[str, FlowRoute] = {}
     if environment.backbone is not None:
         graph = build_backbone(environment.backbone, folder)
         notes = graph.graph.get("notes", ())
         flows, demands = flows_from_traffic_demands(environment.backbone, graph)
-        environment = environment.model_copy(update={"flows": {**flows, **environment.flows}})
-        _add_routed_flows(graph, environment, links, groups)
+        flows = dict(sorted((flows | environment.flows).items()))
+        paths = route_flows(graph, flows, by_length=environment.backbone.route_by is not None)
+        routes = {i: _describe_route(graph, flow, paths[i]) for i, flow in flows.items()}
+        for group, members in list_groups(flows).items():
+            groups[group] = tuple(sorted({*groups.get(group, ()), *members}))
+    links = _resolve_links(environment, routes, mechanism.variant)
 
     grouped = {i for members in groups.values() for i in members}
     links = _drop_redundant_links(links, mechanism.variant, grouped, corners)
     if not links and not groups:
         raise invalid("environment.links", "missing", "a table of links, or a backbone with flows")
-    agents = {i for link in links.values() for i in link["coefficients"]} | set(environment.flows)
+    agents = {i for link in links.values() for i in link["coefficients"]} | set(routes)
     if mechanism.variant == "linear":
         agents |= grouped
     _check_groups(groups, agents)
-    labels = {i: f"{flow.source} to {flow.target}" for i, flow in sorted(environment.flows.items())}
-    return LinkNetwork(dict(sorted(links.items())), groups, tuple(sorted(agents)), notes, demands, labels)
+    # In ``linear``, a group exchanges quotes under its name as a link does, and has constraints "name|0", ...
+    reserved = {*links, *(name.rpartition("|")[0] for name in links)} if mechanism.variant == "linear" else ()
+    groups = dict(zip(choose_distinct_names(groups, reserved), groups.values(), strict=True))
+    return LinkNetwork(dict(sorted(links.items())), groups, tuple(sorted(agents)), notes, demands, routes)
+
+
+def _describe_route(graph: nx.Graph, flow: FlowSection, path: Sequence[str]) -> FlowRoute:
+    return {
+        "nodes": [key_to_json(graph.nodes[name]["node"]) for name in path],
+        "capacities": [graph.get_edge_data(a, b)["capacity"] for a, b in itertools.pairwise(path)],
+        "coefficient": flow.coefficient,
+        "directed": graph.is_directed(),
+    }
+
+
+def _resolve_links(
+    environment: LinkEnvironmentSection, routes: Mapping[str, FlowRoute], mechanism: str
+) -> dict[str, ResolvedLink]:
+    """Return the listed links, and a link for each edge of the routes.
+
+    An entry of ``environment.links`` that has an edge's name gives it its capacity, in ``routes`` too.
+    """
+    names = name_edges(routes.values())
+    routed: dict[str, ResolvedLink] = {}
+    for agent, route in routes.items():
+        for k, ends in enumerate(list_edges(route)):
+            name = names[ends]
+            relays: Sequence[str] = ()
+            if (section := environment.links.get(name)) is not None:
+                route["capacities"][k] = section.capacity
+                relays = section.relays
+            if name not in routed:
+                routed[name] = {
+                    "capacity": route["capacities"][k],
+                    "coefficients": {},
+                    "relays": sorted(relays),
+                }
+            routed[name]["coefficients"][agent] = route["coefficient"]
+    listed = {}
+    for name, section in sorted(environment.links.items()):
+        key = f"environment.links.{name}"
+        _check_no_duplicates(f"{key}.relays", section.relays)
+        if not section.capacity > 0.0:
+            raise invalid(f"{key}.capacity", f"got {section.capacity}", "a finite number > 0")
+        has_users = section.agents or section.coefficients
+        if name in routed and has_users:
+            raise invalid(
+                key, "also an edge of the backbone", "another name, or no users to change that edge"
+            )
+        if name not in routed and not has_users:
+            others = [other for other in (*environment.links, *routed) if other != name]
+            raise invalid(key, "no agents use it", f"agents or coefficients{did_you_mean(name, others)}")
+        if has_users:
+            listed[name] = _resolve_explicit_link(environment, name, mechanism)
+    return dict(zip(choose_distinct_names(listed, routed), listed.values(), strict=True)) | routed
 
 
 def _resolve_explicit_link(environment: LinkEnvironmentSection, name: str, mechanism: str) -> ResolvedLink:
@@ -113,38 +169,17 @@ def _resolve_explicit_link(environment: LinkEnvironmentSection, name: str, mecha
     if twice := sorted(set(section.agents) & set(section.coefficients)):
         raise invalid(key, f"agent {twice[0]} in agents and coefficients", "one of them")
     _check_no_duplicates(f"{key}.agents", section.agents)
-    _check_no_duplicates(f"{key}.relays", section.relays)
-    if not section.capacity > 0.0:
-        raise invalid(f"{key}.capacity", f"got {section.capacity}", "a finite number > 0")
     coefficients = {**dict.fromkeys(section.agents, 1.0), **section.coefficients}
     allows_negative = mechanism == "linear"
     for i, a in coefficients.items():
         if a == 0.0 or (a < 0.0 and not allows_negative):
             expected = "a finite number, not 0" if allows_negative else "a finite number > 0"
             raise invalid(f"{key}.coefficients.{i}", f"got {a}", expected)
-    if not coefficients:
-        others = [other for other in environment.links if other != name]
-        raise invalid(key, "no agents use it", f"agents or coefficients{did_you_mean(name, others)}")
     return {
         "capacity": section.capacity,
         "coefficients": dict(sorted(coefficients.items())),
         "relays": sorted(section.relays),
     }
-
-
-def _add_routed_flows(
-    graph: nx.Graph,
-    environment: LinkEnvironmentSection,
-    links: dict[str, ResolvedLink],
-    groups: dict[str, tuple[str, ...]],
-) -> None:
-    """Add the backbone's edges that flows use to ``links``, and the flows' groups to ``groups``."""
-    routed_links, routed_groups = _links_from_flows(graph, environment)
-    if clash := sorted(set(routed_links) & set(links)):
-        raise invalid(f"environment.links.{clash[0]}", "also an edge of the backbone", "another name")
-    links.update(routed_links)
-    for group, members in routed_groups.items():
-        groups[group] = tuple(sorted({*groups.get(group, ()), *members}))
 
 
 def _check_groups(groups: Mapping[str, Sequence[str]], agents: set[str]) -> None:
@@ -161,42 +196,6 @@ def _check_groups(groups: Mapping[str, Sequence[str]], agents: set[str]) -> None
             raise invalid(
                 f"environment.groups.{second}", f"agent {both[0]} is also in {first}", "disjoint groups"
             )
-
-
-def _links_from_flows(
-    graph: nx.Graph, environment: LinkEnvironmentSection
-) -> tuple[dict[str, ResolvedLink], dict[str, set[str]]]:
-    directed = graph.is_directed()
-    links: dict[str, ResolvedLink] = {}
-    edges: dict[str, tuple[str, str]] = {}
-    groups: dict[str, set[str]] = {}
-    sources: dict[str, str] = {}
-    for name, flow in sorted(environment.flows.items()):
-        if not flow.coefficient > 0.0:
-            raise invalid(
-                f"environment.flows.{name}.coefficient", f"got {flow.coefficient}", "a finite number > 0"
-            )
-        for a, b in find_flow_path(graph, name, flow):
-            edge = (a, b) if directed else (min(a, b), max(a, b))
-            unique_name = stem = link_name(a, b, directed)
-            # Add a numeric suffix if replacing invalid characters has given two edges the same name.
-            while edges.setdefault(unique_name, edge) != edge:
-                unique_name = f"{stem[:60]}-{len(edges)}"
-            link = links.setdefault(
-                unique_name,
-                {"capacity": graph[a][b]["capacity"], "coefficients": {}, "relays": []},
-            )
-            link["coefficients"][name] = flow.coefficient
-        if flow.group is not None:
-            groups.setdefault(flow.group, set()).add(name)
-            if sources.setdefault(flow.group, flow.source) != flow.source:
-                raise invalid(
-                    f"environment.flows.{name}.from",
-                    f"got {format_for_error(flow.source)}, "
-                    f"but group {flow.group} comes from {sources[flow.group]}",
-                    "one source for all receivers of a group",
-                )
-    return links, groups
 
 
 def _check_no_duplicates(key: str, agents: Sequence[str]) -> None:
@@ -364,6 +363,10 @@ class _InputBuilder:
         self._is_linear = mechanism.variant == "linear"
         self._members_of = {name: _link_members(network, mechanism.variant, name) for name in network.links}
         self._group_of = {i: name for name, members in network.groups.items() for i in members}
+        if mechanism.variant == "multicast":
+            # An agent that is in no multicast group counts as a group of one.
+            alone = [i for i in network.agents if i not in self._group_of]
+            self._group_of |= zip(alone, choose_distinct_names(alone, network.groups), strict=True)
         self._routes: dict[str, dict[str, float]] = {}  # agent -> link -> coefficient
         for name, link in network.links.items():
             for i, coefficient in link["coefficients"].items():
@@ -387,6 +390,10 @@ class _InputBuilder:
             "relays": {name: links[name]["relays"] for name in used},
             "forwards": {name: self._describe_relayed_link(name) for name in relayed},
         }
+        if agent in self._network.routes:
+            private["route"] = self._network.routes[agent].copy()
+            if self._mechanism.variant == "multicast":
+                private["route"]["stream"] = self._group_of[agent]
         if self._is_linear:
             private["rows"] = cast("dict[str, ConstraintParameters]", used)
             private["group"] = self._describe_group_of(agent)
@@ -402,8 +409,7 @@ class _InputBuilder:
         members = self._members_of[name]
         parameters: dict[str, Any] = {"capacity": link["capacity"], "coefficients": link["coefficients"]}
         if self._mechanism.variant == "multicast":
-            # An agent that is in no multicast group counts as a group of one.
-            parameters["groups"] = {i: self._group_of.get(i, i) for i in link["coefficients"]}
+            parameters["groups"] = {i: self._group_of[i] for i in link["coefficients"]}
         elif self._mechanism.prices == "newton":
             parameters["routes"] = self._list_routes(members)
         if self._is_linear:

@@ -17,6 +17,7 @@ from vicinal.node.consensus._stall_detection import StallMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say, together
+from vicinal.node.protocol._measuring.measurement_names import name_measurement
 from vicinal.node.protocol.block import vectorised
 
 if TYPE_CHECKING:
@@ -179,7 +180,7 @@ def round_measurements(
     prices: Mapping[str, float], allocation: tuple[float, ...], regret: float | None
 ) -> dict[str, float]:
     """Return the measurements of one round: link prices, and a bidder's bandwidth and regret."""
-    rows = {f"link_price.{name}": price for name, price in prices.items()}
+    rows = {name_measurement("link_price", name): price for name, price in prices.items()}
     if allocation:
         rows["allocation"] = allocation[0]
         if regret is not None:

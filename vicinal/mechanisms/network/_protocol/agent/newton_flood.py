@@ -7,13 +7,10 @@ from collections.abc import Callable, Generator, Mapping
 from typing import Any
 
 from vicinal.node.protocol import AgentId, Heard, Say
-from vicinal.node.protocol.shapes import many, reals, row, text
+from vicinal.node.protocol.shapes import exactly, many, reals, row
 
 Numbers = tuple[float, ...]
 PackedSummary = tuple[object, ...]
-
-# Maximum length of a constraint's name: a link id, or a group id followed by a number.
-MAX_CONSTRAINT_NAME_LENGTH = 80
 
 
 def flood_newton_inputs(
@@ -39,7 +36,7 @@ def flood_newton_inputs(
     minima = tuple(v + 0.0 for v in values)
     fresh = tuple(summaries.items())
 
-    shape = row(reals(width), many(row(text(1, MAX_CONSTRAINT_NAME_LENGTH), lambda packed: True)))
+    shape = row(reals(width), many(row(exactly(str), lambda packed: True)))
 
     def accepts(body: Any, src: AgentId) -> bool:
         return shape(body) and all(summary(*item) for item in body[1])

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 
 def equality_constraint_name(group: str, position: int) -> str:
-    """Return a name for the constraint that two consecutive members of a group get equal amounts. The name
-    contains "|", so it cannot clash with a link id.
+    """Return a name for the constraint that two consecutive members of a group get equal amounts. A scenario
+    names its groups so that no link has this name.
     """
     return f"{group}|{position}"
 
