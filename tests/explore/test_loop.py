@@ -353,7 +353,7 @@ def test_every_method_of_the_loop_works_or_says_that_it_does_not():
         assert running.get_task_factory() is running.get_exception_handler() is None
         for name in ("set_task_factory", "set_exception_handler", "run_forever", "shutdown_asyncgens"):
             with pytest.raises(NotImplementedError, match=f"loop.{name} is not supported in a simulation"):
-                getattr(running, name)(None)
+                getattr(running, name)(print)
         return "checked"
 
     assert Simulation(ALONE, agent).run().results == {"a": "checked"}

@@ -1,12 +1,16 @@
 """Read the type of private input that a ``DirectMechanism`` declares."""
 
 import dataclasses
+import functools
 import typing
 from collections.abc import Mapping
 from typing import Any, TypeVar, get_args, get_origin
 
+from pydantic import TypeAdapter
+
 from vicinal._base.annotations import read_hints
 from vicinal.interface import plugins
+from vicinal.interface._declarations.unknown_types import allow_unknown_types
 from vicinal.interface.direct import DirectMechanism
 
 
@@ -20,6 +24,14 @@ def find_input_type(mechanism: type) -> Any:
             if direct and not isinstance(get_args(base)[0], TypeVar):
                 return get_args(base)[0]
     return Any
+
+
+@functools.lru_cache(maxsize=8)
+def build_input_adapter(mechanism: type) -> TypeAdapter[Any]:
+    """Return the validator of a mechanism's inputs. It is cached, since a search needs it for each run."""
+    adapter = TypeAdapter[Any](find_input_type(mechanism))
+    allow_unknown_types(lambda unknown: adapter.rebuild(_types_namespace=unknown))
+    return adapter
 
 
 def list_record_fields(section: object) -> list[str] | None:

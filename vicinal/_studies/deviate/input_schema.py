@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from pydantic import PydanticUserError, TypeAdapter
+from pydantic import PydanticUserError
 from pydantic.json_schema import GenerateJsonSchema
 
-from vicinal._functions.input_types import find_input_type
+from vicinal._functions.input_types import build_input_adapter
 
 # A range of whole numbers, the subsets of a set and the combinations of a report's parts are listed up to
 # this count. It is a plain choice, which keeps one reply below a second in a small game.
@@ -50,7 +50,7 @@ class InputSchema:
     def of(cls, mechanism: type) -> InputSchema:
         """Return the schema of ``T`` in ``DirectMechanism[T]``, or an empty one if there is none."""
         try:
-            adapter = TypeAdapter(find_input_type(mechanism))
+            adapter = build_input_adapter(mechanism)
             keywords = adapter.json_schema(by_alias=False, schema_generator=_QuietSchemaGenerator)
         except PydanticUserError, NameError:  # a type can be valid and still have no JSON schema
             keywords = {}
