@@ -262,7 +262,7 @@ def test_a_huge_limit_hides_no_wrong_tax(monkeypatch):
     monkeypatch.setattr(_AgentPriceSearch, "_round_free_goods", falsified)
     result = run(MATCHED, capacities=[6, 1e12], **AT_MOST)
     assert not result.passed
-    assert "outcome" in list_failed_checks(result)
+    assert "reported-results" in list_failed_checks(result)
 
 
 @SLOW

@@ -24,4 +24,4 @@ def test_shares_that_agents_and_planner_both_get_wrong_fail_the_run(monkeypatch,
     monkeypatch.setattr(NewtonSearch, "run", falsified)
     result = run(functions, **more)
     assert [check.name for check in result.checks if check.verdict == "fail"] == ["optimality"]
-    assert "efficiency" in verify_run_directory(Path(result.run_dir)).failed
+    assert "optimality" in verify_run_directory(Path(result.run_dir)).failed

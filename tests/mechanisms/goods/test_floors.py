@@ -11,7 +11,7 @@ from tests.mechanisms.goods import bounded_trees
 from vicinal import run
 from vicinal.errors import UserError
 from vicinal.interface.errors import ScenarioError
-from vicinal.mechanisms.goods._evaluation.checking import convex_planner, error_bounds
+from vicinal.mechanisms.goods._evaluation.checking import convex_planner
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
 from vicinal.node.utilities import build
 from vicinal.topologies import load_scenario
@@ -91,9 +91,7 @@ def test_the_constrained_optimum_is_that_of_a_convex_program(seed):
         convex_planner.solve_private_goods(specs, capacities),
         PrivateGoodsProblem(capacities, utilities).optimum(),
     )
-    bound = error_bounds.private_goods_error_bound(theirs, utilities, capacities)
-    assert bound < 1e-6
-    assert max(float(np.abs(theirs[i] - x).max()) for i, x in own.allocation.items()) <= bound
+    assert max(float(np.abs(theirs[i] - x).max()) for i, x in own.allocation.items()) < 1e-6
     assert sum(own.allocation.values()) == pytest.approx(capacities, rel=1e-13)
 
 

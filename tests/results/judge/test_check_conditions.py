@@ -100,7 +100,6 @@ CONDITIONS = {
         ({"optimality_error": 0.1}, "optimality"),
         ({"beyond_bounds": 0.1}, "bounds"),
         ({"imbalance": 0.1}, "taxes"),
-        ({"contraction_bound": 1.01}, "contraction"),
         ({"guaranteed": False, "allocation_error": 0.1, "imbalance": 0.1, "contraction_bound": 1.01},),
     ],
     "maxmin": [

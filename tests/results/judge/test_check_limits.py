@@ -9,7 +9,7 @@ from vicinal.runner._check.run_checks import verify_run_directory
 
 APEX_LIMITS = {"budget": 1e-9, "feasibility": 1e-8, "reports": 1e-8}
 FAIR_LIMITS = {"prescribed-shares": 1e-9, "best-deviation": 1e-9}
-GOODS_LIMITS = {"efficiency": 1e-6, "taxes": 1e-6, "contraction": 1.0}
+GOODS_LIMITS = {"efficiency": 1e-6, "taxes": 1e-6}
 NETWORK_LIMITS = {"efficiency": 1e-6, "taxes": 1e-9, "individual-rationality": 1e-9, "best-deviation": 1e-9}
 MARKET_LIMITS = dict.fromkeys(("best-deviation", "individual-rationality"), 1e-6)
 SINGLE_MARKET_LIMITS = MARKET_LIMITS | dict.fromkeys(("nash-message", "welfare-guarantee"), 1e-6)
@@ -100,8 +100,11 @@ def test_the_limit_of_a_shared_capacity():
     ("mechanism", "expected"),
     [
         ("consensus", {"feasibility": 1e-12}),
-        ("private-goods", {"outcome": 1e-10, "efficiency": 1e-6, "best-deviation": 1e-9, "taxes": 1e-6}),
-        ("unicast", {"outcome": 1e-9, "efficiency": 1e-6, "best-deviation": 1e-9, "taxes": 1e-9}),
+        (
+            "private-goods",
+            {"central-solver": 1e-6, "efficiency": 1e-6, "best-deviation": 1e-9, "taxes": 1e-6},
+        ),
+        ("unicast", {"recorded-taxes": 1e-6, "efficiency": 1e-6, "best-deviation": 1e-9, "taxes": 1e-9}),
     ],
 )
 def test_the_limits_of_checks_that_need_the_stored_run(mechanism, expected, tmp_path):

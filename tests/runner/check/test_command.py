@@ -45,7 +45,8 @@ def test_json_lists_every_property_and_exit_code_shows_whether_all_hold(copy, ca
     found = json.loads(capsys.readouterr().out)
     assert found["verdict"] == "pass"
     expected = [name for name in CHECK_ORDER if name != "probe"]
-    expected.insert(expected.index("stop-round"), "outcome")
+    place = expected.index("stop-round")
+    expected[place:place] = ["reported-results", "recorded-taxes", "central-solver"]
     assert [line["name"] for line in found["lines"]] == expected
     assert all(line["reason"] for line in found["lines"])
     tampering.accounts(copy, lambda accounts: accounts["a05"].update(rounds=3))
@@ -237,7 +238,7 @@ class Bent:
 """
 
 
-def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path, monkeypatch):
+def test_a_utility_that_cvxpy_cannot_express_is_judged_by_its_values(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", list(sys.path))
     (tmp_path / "bent.py").write_text(CUSTOM)
     (tmp_path / "mine.toml").write_text(
@@ -250,10 +251,9 @@ def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path,
     # Unload the custom utility's module, since `vicinal check` normally runs in a fresh process.
     monkeypatch.setattr(sys, "path", [folder for folder in sys.path if folder != str(tmp_path)])
     monkeypatch.delitem(sys.modules, "bent")
-    line = verify_run_directory(out).lines[0]
-    assert (line.name, line.verdict) == (EFFICIENCY, "not checked")
-    assert "user code" in line.reason
-    assert line.number < 1e-5
+    lines = {line.name: line for line in verify_run_directory(out).lines}
+    assert (lines[EFFICIENCY].verdict, lines["central-solver"].verdict) == ("pass", "does not apply")
+    assert "user code" in lines["central-solver"].reason
 
     def take(accounts):
         accounts["a00"]["result"]["allocation"][0] += 0.1

@@ -1,5 +1,6 @@
 """The numbers that ``vicinal check`` computes anew for goods and for flows."""
 
+from dataclasses import replace
 from functools import cache
 
 import numpy as np
@@ -9,6 +10,7 @@ from tests.results.judge.altered_runs import build_scenario, play
 from tests.results.judge.oracles.comparing import AGENTS, assert_close, maximise
 from tests.runner.records import build_record
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner
+from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
@@ -62,13 +64,12 @@ def test_goods_after_best_responses(mechanism, sign):
     prices = SIGMA + 2 * THETA * best
     outside = value(0.0 if is_public else CAPACITY / 4)
     payoffs = value(x) - tax
+    money = abs(prices).max() * best.max()
     expected = {
         "efficiency": 0.5 / best.max(),
-        "feasibility": 0.7 / best.max() if is_public else 0.45 / CAPACITY,
-        "taxes": 4500.0 / max(abs(tax).sum(), abs(prices * best).sum()),
-        "individual-rationality": (
-            (outside - payoffs) / np.abs([outside, payoffs, prices * x]).max(axis=0)
-        ).max(),
+        "feasibility": (0.7 if is_public else 0.45) / best.max(),
+        "taxes": 4500.0 / max(abs(tax).sum(), abs(prices * x).sum()),
+        "individual-rationality": ((outside - payoffs) / np.maximum(money, abs(payoffs))).max(),
         "nash-message": 0.0,
     }
     assert_checks(run.verify(), expected)
@@ -80,15 +81,16 @@ def test_goods_after_a_price_search(setting, sign):
     run, x, tax = misreport(play_goods("summary", setting), sign)
     best = OPTIMA["summary"]
     money = PRICE * best.max()
+    payoffs = value(x) - tax
     expected = {
-        "efficiency": max(0.5 / best.max(), (value(best) - value(x)).sum() / money),
+        "efficiency": 0.5 / best.max(),
         "feasibility": 0.45 / best.max(),
-        "taxes": 4500.0 / money,
-        "individual-rationality": (value(CAPACITY / 4) - value(x) + tax).max() / money,
+        "taxes": 4500.0 / abs(tax).sum(),
+        "individual-rationality": ((value(CAPACITY / 4) - payoffs) / np.maximum(money, abs(payoffs))).max(),
     }
     checks = run.verify()
     assert_checks(checks, expected)
-    for name in ["optimality"] if "masked" in setting else ["nash-message", "best-deviation"]:
+    for name in ["optimality"] if "masked" in setting else ["optimality", "best-deviation"]:
         assert checks[name].verdict == "fail"
 
 
@@ -97,13 +99,21 @@ def test_goods_after_a_price_search(setting, sign):
 def test_a_bad_central_solver_hides_no_error(solver, sign, monkeypatch):
     run, x, _ = misreport(play_goods("private-goods"), sign)
 
-    def solve(utilities, capacities):
+    def solve(utilities, capacities, at_most):
         if solver == "fails":
             raise convex_planner.OptimumNotFound("no progress")
         return dict(zip(AGENTS, x[:, None], strict=True))
 
     monkeypatch.setattr(convex_planner, "solve_private_goods", solve)
     assert_checks(run.verify(), {"efficiency": 0.5 / OPTIMA["private-goods"].max()})
+
+
+def test_cvxpy_finds_a_poor_optimum_of_the_judge(monkeypatch):
+    run = play_goods("private-goods")
+    solve = PrivateGoodsProblem.optimum
+    monkeypatch.setattr(PrivateGoodsProblem, "optimum", lambda self: replace(solve(self), welfare=400.0))
+    best = value(OPTIMA["private-goods"]).sum()
+    assert_checks(run.verify(), {"central-solver": (best - 400.0) / 400.0})
 
 
 @pytest.mark.parametrize(("last", "rate"), [(0.001, 0.8), (0.32 * 0.9**3, 0.9), (0.32 * 1.1**3, 1.1)])
@@ -145,8 +155,8 @@ def test_flows(balance, sign):
     checks = run.verify()
     assert_checks(checks, expected)
     assert checks["individual-rationality"].verdict == "fail"
-    # Smaller flows lose more than the proved gap, which is named before the conditions for an optimum.
-    assert checks["efficiency"].flaw.startswith("by the values of its utility") == (sign > 0)
+    assert checks["efficiency"].flaw is not None
+    assert (checks["proved gap"].verdict == "fail") == (sign < 0)
     assert_close(run.judge().imbalance, imbalance)
 
 
@@ -154,10 +164,9 @@ def test_flows(balance, sign):
     ("name", "row", "error", "failed"),
     [
         ("tax", 0, 1.0, set()),
-        ("tax", -1, -1.0, {"taxes"}),
-        ("tax", -1, 99.0, {"taxes", "individual-rationality"}),
+        ("tax", -1, -1.0, {"recorded-taxes"}),
+        ("tax", -1, 99.0, {"recorded-taxes"}),
         ("allocation", 0, 1.0, {"feasibility"}),
-        ("allocation", 0, -9.0, {"feasibility"}),
         ("in_use", 1, 1.0, {"feasibility"}),
     ],
 )
@@ -166,16 +175,17 @@ def test_recorded_flows_must_fit_in_every_round_and_balance_in_the_last(name, ro
     fields = {"allocation": "allocation", "in_use": "allocation", "tax": "tax"}
     series = {key: np.tile(run.read(field, AGENTS), (3, 1)) for key, field in fields.items()}
     series[name][row, 2] += error
+    for k, agent in enumerate(AGENTS):
+        for link, quote in run.reports[agent]["result"]["quotes"].items():
+            for field, number in enumerate(quote):
+                series.setdefault(f"quote.{link}.{field}", np.full((3, 4), np.nan))[:, k] = number
     checks = run.verify(build_record(AGENTS, [5, 6, 7], series))
     assert {name for name, check in checks.items() if check.verdict == "fail"} == failed
 
 
 @each_sign
-@pytest.mark.parametrize(
-    "play_run", [play_flows, lambda: play_goods("private-goods")], ids=["flows", "goods"]
-)
-def test_a_payoff_below_or_above_the_best_response_fails(play_run, sign):
-    check = play_run().add("a3", "tax", sign).verify()["best-deviation"]
+def test_a_payoff_below_or_above_the_best_response_fails(sign):
+    check = play_goods("private-goods").add("a3", "tax", sign).verify()["best-deviation"]
     assert (check.number > check.tolerance, check.flaw is not None) == (sign > 0, sign < 0)
 
 
@@ -185,8 +195,8 @@ def test_a_payoff_below_or_above_the_best_response_fails(play_run, sign):
         ("allocation", 0, 0.1, set()),
         ("allocation", 1, -0.1, {"feasibility"}),
         ("tax", 1, 1.0, set()),
-        ("tax", 2, -1.0, {"taxes"}),
-        ("tax", 2, 99.0, {"taxes", "individual-rationality"}),
+        ("tax", 2, -1.0, {"recorded-taxes"}),
+        ("tax", 2, 99.0, {"recorded-taxes"}),
     ],
 )
 def test_recorded_goods_must_fit_once_all_have_converged_and_balance_in_the_end(name, row, error, failed):

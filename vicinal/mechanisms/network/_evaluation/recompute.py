@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface._judging.comparison import relative_difference
 from vicinal.interface.checks import Check, measured
+from vicinal.mechanisms._result_fields import REPORTED_RESULTS_CHECK
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints
 from vicinal.mechanisms.network._evaluation.tax_formulas import compute_taxes
@@ -68,15 +69,13 @@ def check_reported_results(
     taxes = compute_taxes(contracts, tables, factor)
     turnovers = _bound_turnovers(contracts, tables)
     proofs = Counter(result["proved"] for result in results.values())
-    worst, flaws = 0.0, []
+    flaws = []
     for i, result in results.items():
         turnover = max(turnovers[name] for name in contracts[i].channels)
         tax_scale = max(abs(result["price"]) * result["allocation"], _LEAST_TAX_SCALE * turnover)
         fields = _recompute_result_fields(rules, contracts[i], result, tables, factor)
         for field, reported, expected, scale in (("tax", result["tax"], taxes[i], tax_scale), *fields):
-            error = relative_difference(reported, expected, scale)
-            worst = max(worst, error)
-            if error > RECOMPUTE_TOLERANCE:
+            if not relative_difference(reported, expected, scale) <= RECOMPUTE_TOLERANCE:
                 flaws.append(f"agent {i} reports {field} {reported}, but the quotes give {expected}")
         # All agents must agree on whether the result was proved accurate. Flag an agent unless more than half
         # of all agents report the same as it does.
@@ -85,10 +84,10 @@ def check_reported_results(
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
             flaws.append(f"agent {i} reports proved, but did not stop on a proof of accuracy")
     reason = (
-        "largest relative difference between a reported field and its value recomputed from the final "
-        "quotes, for taxes by the thesis' formula"
+        f"fields of agents' results that are over {RECOMPUTE_TOLERANCE:g} from what the final quotes give, "
+        "relative; taxes by the thesis' formula"
     )
-    return measured("outcome", worst, RECOMPUTE_TOLERANCE, reason, "; ".join(flaws[:5]) or None)
+    return measured(REPORTED_RESULTS_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:5]) or None)
 
 
 def _bound_turnovers(contracts: Mapping[str, NetworkContract], tables: Tables) -> dict[str, float]:

@@ -15,7 +15,7 @@ import numpy as np
 from vicinal.node.utilities import BoundedUtility, UtilityError
 
 if TYPE_CHECKING:
-    from vicinal.interface.contract import Contract, Outcome, View
+    from vicinal.interface.contract import Contract, Outcome
     from vicinal.node.protocol.numbers import Matrix
 
 # The step sizes that the search for a profitable deviation tries, relative to the magnitude of the agent's
@@ -183,7 +183,7 @@ class DeviationSearch:
         return climbed, f"moving mostly number {cell}, by {change:.3g} (found by climbing)"
 
 
-def find_best_deviation(
+def find_best_deviation[View](
     contract: Contract[View],
     view: View,
     message: Matrix,
@@ -221,7 +221,7 @@ def find_best_deviation(
     return BestDeviation(payoff, scale, description, searcher.tried)
 
 
-def payoff_scale(contract: Contract[View], outcome: Outcome, money: float = 1.0) -> float:
+def payoff_scale[View](contract: Contract[View], outcome: Outcome, money: float = 1.0) -> float:
     """Return the magnitude of the largest term in an agent's payoff, or the typical payment ``money`` if that
     is larger.
     """

@@ -11,16 +11,16 @@ import numpy as np
 from vicinal._base.spelling import format_count
 from vicinal.errors import UserError
 from vicinal.interface.checks import Check, measured
+from vicinal.mechanisms._result_fields import REPORTED_RESULTS_CHECK
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
 from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.schema import goods_results
-from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal._results.judge.recorded_run import RecordedRun
-    from vicinal.interface.contract import Contract, View
+    from vicinal.interface.contract import Contract
     from vicinal.interface.game import Results
     from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import (
         MessageProfile,
@@ -28,10 +28,7 @@ if TYPE_CHECKING:
     )
     from vicinal.mechanisms.goods._protocol.scales import ProblemScales
     from vicinal.node.protocol.numbers import Matrix, Vector
-    from vicinal.node.utilities import Utility
 
-OUTCOME = "outcome"
-NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
 # The relative tolerance for recomputed outcomes and parameters. The check applies the agents' formulas to the
 # agents' data, so results differ only by the order in which a platform adds numbers.
 _RECOMPUTATION_TOLERANCE = 1e-10
@@ -58,21 +55,12 @@ def describe_wrong_field(
     return None
 
 
-def is_within_bounds(utility: Utility, share: Vector) -> bool:
-    """Return whether a share is within the agent's bounds."""
-    return not isinstance(utility, BoundedUtility) or utility.allows(share)
-
-
-def read_reported_outcomes(
-    run: RecordedRun, contracts: Mapping[str, Contract[View]]
-) -> tuple[MessageProfile, dict[str, Vector], dict[str, float]]:
-    """Return the final message, allocation and tax that each agent reported in a recorded run.
+def read_final_messages[View](run: RecordedRun, contracts: Mapping[str, Contract[View]]) -> MessageProfile:
+    """Return the final message that each agent reported in a recorded run.
 
     Raises:
         UserError: if a field is missing or has the wrong shape.
     """
-    goods = next(iter(contracts.values())).opening().shape[1]
-    allocation, taxes = read_allocations_and_taxes(run, goods)
     with _as_user_error(run):
         messages = final_messages(goods_results(run.results))
         for i, message in messages.items():
@@ -80,11 +68,11 @@ def read_reported_outcomes(
                 raise ValueError(
                     f"agent {i}: its last message has shape {message.shape}; expected {expected}"
                 )
-    return messages, allocation, taxes
+    return messages
 
 
 def read_allocations_and_taxes(run: RecordedRun, goods: int) -> tuple[dict[str, Vector], dict[str, float]]:
-    """Return the allocation and tax that each agent reported. Raises as ``read_reported_outcomes``."""
+    """Return the allocation and tax that each agent reported. Raises as ``read_final_messages``."""
     results = run.results
     with _as_user_error(run):
         for i, result in results.items():
@@ -124,7 +112,7 @@ def _sum_tax(contract: Any, message: Matrix, view: Any, share: Vector) -> float:
     return float(cost.sum() + penalties.sum() + contract.anchor(demand, view))
 
 
-def check_recomputed_outcomes(
+def check_recomputed_outcomes[View](
     results: Results,
     graph: nx.DiGraph,
     contracts: Mapping[str, Contract[View]],
@@ -138,8 +126,7 @@ def check_recomputed_outcomes(
     may be from the stored ones.
     """
     messages = final_messages(results)
-    worst = 0.0
-    flaw = None
+    flaws = []
     limit = _RECOMPUTATION_TOLERANCE + len(contracts) * drift / float(scales.amount.min())
     for i, contract in contracts.items():
         view = contract.view({j: messages[j] for j in graph.successors(i)})
@@ -151,10 +138,11 @@ def check_recomputed_outcomes(
         for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):
             expected = np.asarray(getattr(outcome, key))
             error = float(np.max(np.abs(np.asarray(results[i][key], float) - expected) / scale))
-            worst = max(worst, error)
-            if flaw is None and not error <= limit:
-                flaw = f"agent {i} reports {key} = {results[i][key]}; the messages give {expected.tolist()}"
+            if not error <= limit:
+                flaws.append(
+                    f"agent {i} reports {key} = {results[i][key]}; the messages give {expected.tolist()}"
+                )
     reason = (
-        "largest relative error of a reported allocation, price or tax, recomputed from the final messages"
+        f"allocations, prices and taxes that are over {limit:.2g} from what the final messages give, relative"
     )
-    return measured(OUTCOME, worst, limit, reason, flaw)
+    return measured(REPORTED_RESULTS_CHECK, float(len(flaws)), 0.0, reason, flaws[0] if flaws else None)
