@@ -34,16 +34,19 @@ class _LatestServer:
     def __init__(self) -> None:
         self._process: PageProcess | None = None
         self._lock = threading.RLock()
-        self._token = draw_token()  # one for all runs, so that an open tab follows them
+        # All runs have one token and, if it stays free, one port. So an open tab can offer the next run.
+        self._token = draw_token()
+        self._port: int | None = None
 
     def start(self, run_dir: Path) -> PageProcess:
         """Serve a run in place of the previous one."""
         with self._lock:
             self.stop(self._process)
             try:
-                process = PageProcess(run_dir, DEFAULT_PAGE_PORT, self._token)
+                process = PageProcess(run_dir, self._port or DEFAULT_PAGE_PORT, self._token)
             except UserError:  # the port is in use
                 process = PageProcess(run_dir, 0, self._token)
+            self._port = process.port
             self._process = process.__enter__()
             # Handlers run in reverse order, so this one precedes the deletion of a temporary run.
             atexit.register(self._stop_at_exit, waits=not _is_under_test())

@@ -100,7 +100,7 @@ class WatchedPage:
         page.on("request", lambda request: self.asked.add(request.url))
 
     def _failed(self, request: Any) -> None:
-        if not request.url.endswith("/events"):  # closing the page always aborts the event stream
+        if "/events?" not in request.url:  # closing the page always aborts the event stream
             self.complaints.append(f"{request.url}: {request.failure}")
 
     def open(self, url: str) -> None:

@@ -62,7 +62,7 @@ async def test_runs_are_opened_by_their_names_and_nothing_else_is(folder: Path) 
         _, _, body = await ask(port, "/runs")
         assert len(json.loads(body)["runs"]) == 6
         status, _, body = await ask(port, "/runs/kept/run")
-        assert (status, json.loads(body)["several"]) == (200, True)
+        assert (status, json.loads(body)["agents"]) == (200, 9)
         _, _, body = await ask(port, "/runs/kept/distance")
         distance = json.loads(body)
         assert distance["of"] == "error"

@@ -89,11 +89,11 @@ def test_page_modules_are_saved_in_dependency_order() -> None:
     static = resources.files("vicinal._show.page") / "static"
     for at, name in enumerate(SCRIPT_MODULES):
         needs = re.findall(
-            r'(?m)^import .* from "\./([\w/]+)\.js"', (static / f"{name}.js").read_text("utf-8")
+            r'(?m)^import .* from "\./([\w/-]+)\.js"', (static / f"{name}.js").read_text("utf-8")
         )
         assert set(needs) <= set(SCRIPT_MODULES[:at]), name
     assert set(
-        re.findall(r'(?m)^import .* from "\./([\w/]+)\.js"', (static / "app.js").read_text("utf-8"))
+        re.findall(r'(?m)^import .* from "\./([\w/-]+)\.js"', (static / "app.js").read_text("utf-8"))
     ) <= set(SCRIPT_MODULES)
 
 

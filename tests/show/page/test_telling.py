@@ -232,13 +232,13 @@ def test_a_tab_is_live_only_with_a_server_and_gets_the_end_before_that_stops(eye
     command = [sys.executable, tmp_path / "script.py", start]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as script:
         try:
-            page.route("**/events", lambda route: route.abort())
+            page.route("**/events?*", lambda route: route.abort())
             eyes.open(next(line.split()[1] for line in script.stderr if line.startswith("page: http")))
             eyes.until("document.querySelector('#badge').textContent === 'no connection'")
             eyes.until("document.querySelector('.table tbody').textContent.includes('not known')")
             notice = page.locator("#problem").bounding_box()
             assert notice["y"] + notice["height"] <= page.locator("#watch").bounding_box()["y"]
-            page.unroute("**/events")
+            page.unroute("**/events?*")
             eyes.until("document.querySelector('#badge').textContent.startsWith('live')")
         finally:
             start.touch()

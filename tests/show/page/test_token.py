@@ -13,7 +13,7 @@ from vicinal._results.record.run_files.directory import mark_run_live
 from vicinal._show.page.gallery import RunGallery
 from vicinal._show.page.server import open_listening_socket, serve_until_cancelled, socket_url
 
-OF_A_RUN = ("", "run", "frames", "links", "distance", "trace", "private", "events")
+OF_A_RUN = ("run", "frames", "links", "distance", "trace", "private", "events")
 needs_browser = pytest.mark.extended("drives a browser")
 
 
@@ -25,17 +25,17 @@ class Ledgers:
 async def assert_refused(port, paths):
     for path in paths:
         for token in (None, "", TOKEN[:-1], "%C3%A4"):
-            status, head, body = await ask(port, path, None, f"Cookie: vicinal-{port}=old", token=token)
-            assert (status, "set-cookie" in head) == (403, False), (path, token)
+            status, _, body = await ask(port, path, token=token)
+            assert status == 403, (path, token)
             assert b"?token=" in body
             assert b"docker compose logs page" in body
 
 
 async def test_nothing_of_a_run_or_of_a_list_of_runs_is_served_without_the_token(recorded):
     async with serving(recorded) as (_, port):
-        await assert_refused(port, [f"/{path}" for path in OF_A_RUN])
+        await assert_refused(port, [f"/{path}" for path in (*OF_A_RUN, "served")])
     async with serving(RunGallery(recorded.parent)) as (_, port):
-        await assert_refused(port, ["/", "/runs", *(f"/runs/{recorded.name}/{path}" for path in OF_A_RUN)])
+        await assert_refused(port, ["/runs", *(f"/runs/{recorded.name}/{path}" for path in OF_A_RUN)])
 
 
 async def test_each_server_of_ledgers_draws_a_token_and_needs_it():
@@ -45,7 +45,7 @@ async def test_each_server_of_ledgers_draws_a_token_and_needs_it():
             port, ready = sock.getsockname()[1], asyncio.get_running_loop().create_future()
             server = asyncio.create_task(serve_until_cancelled(Ledgers(), sock, ready.set_result))
             token = re.fullmatch(rf"http://127.0.0.1:{port}/\?token=(\w{{32}})", await ready)[1]
-            await assert_refused(port, ["/", "/ledger"])
+            await assert_refused(port, ["/ledger"])
             assert b"1234.5" in (await ask(port, "/ledger", token=token))[2]
             server.cancel()
             await asyncio.wait([server])
@@ -53,13 +53,15 @@ async def test_each_server_of_ledgers_draws_a_token_and_needs_it():
     assert len(tokens) == 2
 
 
-async def test_the_address_sets_a_cookie_for_the_browsers_port_which_then_suffices(recorded):
+async def test_the_token_is_in_no_cookie_or_referrer_and_the_pages_own_files_need_none(recorded):
     async with serving(recorded) as (_, port):
-        _, head, _ = await ask(port, "/", "localhost:9000")  # as through a tunnel, or into a container
-        assert f"set-cookie: vicinal-9000={TOKEN}; path=/; httponly" in head
-        for token in (None, "outdated"):
-            cookie = f"Cookie: other=1; vicinal-9000={TOKEN}"
-            assert (await ask(port, "/private", "localhost:9000", cookie, token=token))[0] == 200
+        _, head, page = await ask(port, "/")
+        assert "cookie" not in head
+        assert "referrer-policy: no-referrer" in head
+        assert (await ask(port, "/", token=None))[2] == page
+        assert (await ask(port, "/private/", token=None))[2] == b""
+        cookie = f"Cookie: vicinal-{port}={TOKEN}"
+        assert (await ask(port, "/private", None, cookie, token=None))[0] == 403
 
 
 @pytest.mark.parametrize(("published", "port"), [("8231", 8231), ("0", 8230), ("", 8230)])
@@ -76,16 +78,21 @@ def test_a_container_prints_the_port_on_which_it_is_published(published, port, m
 @needs_browser
 def test_a_browser_keeps_the_tokens_of_two_servers_and_can_reload_both(recorded, served, eyes):
     page, urls = eyes.page, [served(recorded), served(recorded.parent, "--list")]
-    assert page.goto(urls[0].partition("?")[0]).status == 403
-    assert "whole address" in page.inner_text("body")
+    page.goto(urls[0].partition("?")[0])
+    page.wait_for_selector("#problem:has-text('whole address')")
     for url in urls:
         eyes.open(url)
         assert page.url == url.partition("?")[0]
+    with page.context.expect_page() as opened:
+        page.click("#runs a", button="middle")
+    opened.value.wait_for_selector("#badge.kept")
+    assert "token" not in opened.value.url
     page.click("#runs a")
     page.wait_for_selector("#badge.kept")
     for url in urls:
         eyes.open(url.partition("?")[0])
-        assert page.reload().status == 200
+        assert page.is_hidden("#problem")
+    assert page.context.cookies() == []
 
 
 @pytest.mark.browser
@@ -95,7 +102,8 @@ def test_a_page_that_another_sites_link_has_opened_can_be_reloaded(recorded, ser
     page.goto(locate(url, "run").replace("127.0.0.1", "localhost"))  # the site of a notebook
     page.evaluate("(url) => { location.href = url; }", url)
     page.wait_for_selector("#badge.kept")
-    assert page.reload().status == 200
+    page.reload()
+    page.wait_for_selector("#badge.kept")
 
 
 @pytest.mark.browser
@@ -105,9 +113,9 @@ def test_a_live_tab_that_is_refused_says_where_to_find_the_address(recorded, ser
     mark_run_live(run_dir)
 
     def meet_another_server(route):
-        eyes.page.context.clear_cookies()
+        eyes.page.route("**/run?*", lambda later: later.continue_(url=f"{later.request.url}0"))
         route.fulfill(status=403)
 
-    eyes.page.route("**/events", meet_another_server)
+    eyes.page.route("**/events?*", meet_another_server)
     eyes.open(served(run_dir))
     eyes.page.wait_for_selector("#problem:has-text('whole address')")

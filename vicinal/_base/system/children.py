@@ -74,13 +74,15 @@ def _copy_standard_input_in_thread(loop: asyncio.AbstractEventLoop, reader: asyn
 
 
 def start_with_socket(command: Sequence[str], sock: socket.socket) -> subprocess.Popen[bytes]:
-    """Start a child with a copy of a socket, and with a pipe on its standard input.
+    """Start a child with a copy of a socket, and a pipe on its standard input. Ctrl-C does not reach it.
 
     The child gets one more argument, which it passes to ``receive_socket``.
     """
     command = [*command, str(sock.fileno())]
     if sys.platform == "win32":
-        child = subprocess.Popen(command, 0, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        child = subprocess.Popen(
+            command, 0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, **SHIELD_FROM_CTRL_C
+        )
         assert child.stdin is not None
         assert child.stdout is not None
         # In a virtual environment, ``child.pid`` is only a launcher's, so the child tells its own.
@@ -89,7 +91,9 @@ def start_with_socket(command: Sequence[str], sock: socket.socket) -> subprocess
             child.stdout.readline()
         child.stdout.close()
     else:
-        child = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[sock.fileno()])
+        child = subprocess.Popen(
+            command, stdin=subprocess.PIPE, pass_fds=[sock.fileno()], **SHIELD_FROM_CTRL_C
+        )
     return child
 
 

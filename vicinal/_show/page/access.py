@@ -2,6 +2,9 @@
 
 Only loopback names are accepted in the ``Host`` header, which stops other websites from reading the data
 through DNS rebinding. The token stops the machine's other users. Cross-origin access is not allowed.
+
+The token is in the query of each request for data. It is in no cookie, because a browser sends those to every
+port of a host. The page's own files need no token, so that a tab can be reloaded without it in its address.
 """
 
 import re
@@ -11,7 +14,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-_LOCAL_HOST = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::(?P<port>[0-9]+))?")
+_LOCAL_HOST = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]+)?")
 _HEADERS = {
     "cache-control": "no-store",
     "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; "
@@ -29,33 +32,31 @@ Under Docker Compose, "docker compose logs page" shows it.
 
 
 def restrict_access(inner: ASGIApp, token: str) -> ASGIApp:
-    """Wrap an application to answer only local requests that have the token, in the address or a cookie."""
+    """Wrap an application to answer only local requests, and to give data only for the token."""
     from starlette.requests import Request
     from starlette.responses import PlainTextResponse
 
-    def is_token(given: str) -> bool:
-        return secrets.compare_digest(given.encode(), token.encode())
+    extra = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
 
     async def guard(scope: Scope, receive: Receive, send: Send) -> None:
-        request, headers, answer = Request(scope), dict(_HEADERS), inner
-        host = _LOCAL_HOST.fullmatch(request.headers.get("host", "").lower())
-        if host is None:
+        request = Request(scope)
+        has_token = secrets.compare_digest(request.query_params.get("token", "").encode(), token.encode())
+        answer = inner
+        if not _LOCAL_HOST.fullmatch(request.headers.get("host", "").lower()):
             answer = PlainTextResponse("this page is for this machine only\n", 421)
-        else:
-            # All ports of a host share its cookies. A container's own port may not be the browser's.
-            cookie = f"vicinal-{host['port'] or 80}"
-            if is_token(request.query_params.get("token", "")):
-                # With "Strict", a page that a notebook's link has opened could not be reloaded.
-                headers["set-cookie"] = f"{cookie}={token}; Path=/; HttpOnly; SameSite=Lax"
-            elif not is_token(request.cookies.get(cookie, "")):
-                answer = PlainTextResponse(_WHERE_TO_FIND_THE_ADDRESS, 403)
+        elif not (has_token or _is_file_of_page(scope["path"])):
+            answer = PlainTextResponse(_WHERE_TO_FIND_THE_ADDRESS, 403)
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                extra = [(name.encode(), value.encode()) for name, value in headers.items()]
                 message = {**message, "headers": [*message["headers"], *extra]}
             await send(message)
 
         await answer(scope, receive, send_with_headers)
 
     return guard
+
+
+def _is_file_of_page(path: str) -> bool:
+    """Return whether a path leads to HTML, a script or a style, which are the same for all runs."""
+    return path.startswith("/static/") or path.endswith("/")

@@ -23,6 +23,7 @@ SCRIPT_MODULES = (
     "shorten",
     "data",
     "requests",
+    "next-run",
     "states",
     "periods",
     "svg",
@@ -51,7 +52,7 @@ SCRIPT_MODULES = (
     "spacetime",
     "watch",
 )
-_IMPORT = re.compile(r'^import (?:(\w+)|\{([^}]*)\}) from "\./([\w/]+)\.js";$', re.MULTILINE)
+_IMPORT = re.compile(r'^import (?:(\w+)|\{([^}]*)\}) from "\./([\w/-]+)\.js";$', re.MULTILINE)
 _EXPORT = re.compile(r"^export (?=(?:(?:async )?function|class|const) (\w+))", re.MULTILINE)
 _DEFAULT = re.compile(r"^export \{ (\w+) as default \};$", re.MULTILINE)  # This matches uPlot's export.
 # This content security policy forbids all network access.
@@ -77,7 +78,7 @@ def save_page(run_dir: Path, file: Path) -> None:
 def render_standalone_html(follower: RunFollower) -> str:
     """Return the complete HTML document, with data, styles and scripts inlined."""
     data = {
-        "run": {**initial_page_data(follower), "private": False, "several": False},
+        "run": {**initial_page_data(follower), "private": False},
         "links": follower.links,
         "frames": base64.b64encode(encode_frames(follower)).decode(),
         "trace": follower.read_trace(),

@@ -60,6 +60,7 @@ class PageProcess:
         require_server_packages()
         self._run_dir, self._socket = run_dir, open_listening_socket("127.0.0.1", port)
         self._token = token
+        self.port: int = self._socket.getsockname()[1]
         self.url = socket_url(self._socket, token)
 
     def __enter__(self) -> Self:
@@ -85,9 +86,13 @@ class PageProcess:
         with contextlib.suppress(OSError, subprocess.TimeoutExpired, KeyboardInterrupt):
             os.write(self._process.stdin.fileno(), b"\n")
             self._process.wait(2 * HAND_OVER_SECONDS)
+        self._process.kill()
 
     def stop(self) -> None:
-        """End the server at once, even if a forked process still holds its standard input."""
+        """End the server, even if a forked process still holds its standard input.
+
+        One that is still starting ends at once. Otherwise, open tabs first get the end of the run.
+        """
         self._process.terminate()
         self.__exit__(None, None, None)
 
@@ -111,6 +116,8 @@ async def _serve_when_run_starts(sock: socket.socket, run_dir: Path) -> None:
     follower = RunFollower(await asyncio.to_thread(scene.read_scene, run_dir))
     await asyncio.to_thread(follower.open)
     broadcaster = UpdateBroadcaster(follower)
+    loop = asyncio.get_running_loop()
+    signal.signal(signal.SIGTERM, lambda *_: loop.call_soon_threadsafe(stdin.feed_eof))
     serving = asyncio.create_task(
         serve_until_cancelled(broadcaster, sock, lambda url: None, token), name="page"
     )
@@ -120,13 +127,13 @@ async def _serve_when_run_starts(sock: socket.socket, run_dir: Path) -> None:
     for task in (serving, waiting):
         task.cancel()
     await asyncio.wait([serving, waiting])
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
     if not serving.cancelled():
         serving.result()
 
 
 def main(descriptor: str, run_dir: str) -> int:
-    """Run the server subprocess. It ignores Ctrl-C, because the parent decides when it stops."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    """Run the server subprocess. Its parent decides when it stops."""
     try:
         with children.receive_socket(descriptor) as sock:
             hide_reset_tracebacks()

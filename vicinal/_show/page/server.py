@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
 MISSING_PACKAGES_MESSAGE = f"the page needs Starlette and uvicorn: {install_extra_command('page')}"
+_RUN_HAS_GONE = "This run is no longer served. Reload the page to see the run that has replaced it.\n"
 _CONTENT_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 
 
@@ -97,17 +98,26 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
     def with_requested_run(
         answer: Callable[[UpdateBroadcaster], Response],
     ) -> Callable[[Request], Awaitable[Response]]:
-        """Wrap ``answer`` in a request handler that first looks up the requested run."""
+        """Wrap ``answer`` in a request handler that first looks up the requested run.
+
+        A tab gives the id of its run, and is refused if another run has taken that place.
+        """
 
         async def found(request: Request) -> Response:
             assert not isinstance(home, LedgerSource)
-            if not isinstance(home, RunGallery):
-                return answer(home)
             try:
-                broadcaster = await home.open_by_name(request.path_params["run"])
+                broadcaster = (
+                    await home.open_by_name(request.path_params["run"])
+                    if isinstance(home, RunGallery)
+                    else home
+                )
             except UserError as error:
                 return PlainTextResponse(f"{error}\n", 422)
-            return answer(broadcaster) if broadcaster is not None else PlainTextResponse("no such run\n", 404)
+            if broadcaster is None:
+                return PlainTextResponse("no such run\n", 404)
+            if request.query_params.get("run") not in (None, broadcaster.follower.scene.facts["run"]):
+                return PlainTextResponse(_RUN_HAS_GONE, 410)
+            return answer(broadcaster)
 
         return found
 
@@ -141,6 +151,11 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
         rows = await asyncio.to_thread(home.summary_rows)
         return plain({"folder": str(home.folder), "runs": rows})
 
+    async def served(request: Request) -> Response:
+        assert isinstance(home, UpdateBroadcaster)
+        facts = home.follower.scene.facts
+        return plain({"run": facts["run"], "title": facts["title"] or facts["scenario"]})
+
     async def overview(request: Request) -> Response:
         name = "ledger.html" if isinstance(home, LedgerSource) else "runs.html"
         return Response((static / name).read_bytes(), media_type="text/html")
@@ -171,9 +186,7 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
         Route(f"{prefix}/", asset),
         Route(
             f"{prefix}/run",
-            with_requested_run(
-                lambda broadcaster: plain({**initial_page_data(broadcaster.follower), "several": is_gallery})
-            ),
+            with_requested_run(lambda broadcaster: plain(initial_page_data(broadcaster.follower))),
         ),
         Route(f"{prefix}/frames", with_requested_run(frames)),
         Route(f"{prefix}/links", with_requested_run(lambda broadcaster: plain(broadcaster.follower.links))),
@@ -187,6 +200,8 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
     ]
     if is_gallery:
         routes += [Route("/", overview), Route("/runs", runs)]
+    else:
+        routes.append(Route("/served", served))
     return Starlette(routes=routes)
 
 

@@ -7,8 +7,9 @@ import { Details } from "./details.js";
 import { showDiagram } from "./diagram.js";
 import { Graph, gradient } from "./graph.js";
 import { Network } from "./network.js";
+import { offerNextRun } from "./next-run.js";
 import { Readings } from "./readings.js";
-import { request } from "./requests.js";
+import { addressOf, belongToRun, linkToPage, request } from "./requests.js";
 import { STATES, hasBrokenOff, listEndStates, listOutages, outagesWithin, statesAt } from "./states.js";
 import { Table } from "./table.js";
 import { Timeline } from "./timeline.js";
@@ -19,7 +20,6 @@ const $ = (id) => document.getElementById(id);
 const SLOW = 250; // milliseconds between updates of the expensive views (per-agent chart, table)
 const FRAME = 66; // milliseconds between redraws of the graph
 const TRACE_POLL = 400; // least milliseconds between requests for a live trace
-const RECONNECT = 3000; // milliseconds after a server has stopped; the next run may be served at its address
 const BADGES = {
   kept: "passed", partial: "partly not checked", unchecked: "finished, not checked", broken: "checks failed",
   failed: "failed", interrupted: "interrupted", cut: "did not finish", unreachable: "no connection",
@@ -76,13 +76,20 @@ class Page {
 
   // -- data updates --------------------------------------------------------------------------------------
 
+  // Return the server's answer, or else undefined. The event stream reports a server that does not answer.
+  async get(path, query) {
+    return (await request(path, query)).data;
+  }
+
   async fetch() {
-    this.data.load(saved ? bytes(saved.frames) : await (await fetch("frames")).arrayBuffer(), this.run.ids.length);
+    const frames = saved ? bytes(saved.frames) : await this.get("frames");
+    if (frames) this.data.load(frames, this.run.ids.length);
+    return Boolean(frames);
   }
 
   async sketchAnew() {
-    const served = await (await fetch("run")).json();
-    if (served.run !== this.run.run) return location.reload(); // another run is now served at this address
+    const served = await this.get("run");
+    if (!served) return;
     this.sketch = served.sketch;
     this.head();
   }
@@ -90,12 +97,12 @@ class Page {
   // Fetch link loads and prices, which are available only after the run has ended.
   async fetchLinks() {
     if (this.network === null || this.network.series.length || this.sketch.live) return;
-    this.network.series = saved ? saved.links : await (await fetch("links")).json();
+    this.network.series = saved ? saved.links : await this.get("links") ?? [];
     this.slow();
   }
 
   listen() {
-    const source = new EventSource("events");
+    const source = new EventSource(addressOf("events"));
     let fetching = false;
     const anew = async () => {
       if (fetching) return;
@@ -127,12 +134,11 @@ class Page {
       await Promise.all([this.fetch(), this.fetchLinks(), this.run.traced && this.updateTrace()]);
       source.close();
       this.noteSilence();
-      setTimeout(() => this.listen(), RECONNECT);
     });
     source.onerror = async () => {
       this.noteSilence();
       // A browser stops retrying if the server refuses, as another one at this port does.
-      if (source.readyState === EventSource.CLOSED) showProblem((await request("run")).problem);
+      if (source.readyState === EventSource.CLOSED && this.sketch.live) showProblem((await request("run")).problem);
     };
   }
 
@@ -275,7 +281,6 @@ class Page {
     $("badge").className = `badge ${state}`;
     document.body.classList.toggle("unreachable", state === "unreachable");
     showProblem(state === "unreachable" ? "The server is not responding. Retrying…" : "");
-    $("home").hidden = !run.several;
     showVerdict($("verdict"), sketch);
     showDiagram($("diagram"), sketch.diagram);
     this.world.show(sketch.world ?? []);
@@ -420,13 +425,9 @@ class Page {
     const { sketch } = this;
     const { live, outcome, verdict } = sketch;
     const state = stateOf(sketch);
-    let trace = saved?.trace;
-    try {
-      if (!live && this.traceVersion) await this.fetch(); // the last step shows the last frame
-      trace ??= await (await fetch(`trace?known=${this.traceVersion}`)).json();
-    } catch {
-      return false; // the event stream reports that the server does not answer
-    }
+    if (!live && this.traceVersion) await this.fetch(); // the last step shows the last frame
+    const trace = saved?.trace ?? await this.get("trace", { known: this.traceVersion });
+    if (!trace) return false;
     this.traceVersion = trace.version;
     const failure = state === "broken" ? verdict.details : outcome?.failed;
     const failedAt = trace.timed ? failure?.match(/ at (\d+\.\d{3}) s: /)?.[1] : undefined;
@@ -734,16 +735,29 @@ function bytes(text) {
   return Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)).buffer;
 }
 
-const { data: run, problem } = saved ? { data: saved.run } : await request("run");
-if (problem) {
+function giveUp(problem) {
   showProblem(problem);
-  for (const part of document.querySelectorAll("main, #verdict, #badge, .keys-help")) part.hidden = true;
+  for (const part of document.querySelectorAll("main, #watch, #verdict, #badge, .keys-help")) part.hidden = true;
   throw new Error("the run cannot be shown");
 }
+
+// Return the description of the run that the server has, and bind this tab to it.
+async function fetchRun() {
+  const isListed = location.pathname !== "/";
+  linkToPage($("home"), "/");
+  $("home").hidden = !isListed;
+  const { data: run, problem } = await request("run");
+  if (problem) giveUp(problem);
+  belongToRun(run.run);
+  if (!isListed) offerNextRun($("next-run"), run.run);
+  return run;
+}
+
+const run = saved ? saved.run : await fetchRun();
 if (saved && !saved.frames) showOnlyTrace(run, saved.trace);
 else {
   const page = new Page(run);
-  await page.fetch();
+  if (!(await page.fetch())) giveUp("The server has stopped serving this run.");
   if (page.sketch.live) page.listen();
   if (run.traced) await page.followTrace();
   page.draw();

@@ -2,6 +2,7 @@
 
 import { followTheme, formatCount } from "./data.js";
 import { LedgerCharts, listOutcomes } from "./ledger-charts.js";
+import { request } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
@@ -17,7 +18,7 @@ const money = (value) => `${value < 0 ? "receives" : "owes"} ${amount(Math.abs(v
 
 class LedgerPage {
   constructor() {
-    Object.assign(this, { ledger: null, until: null, request: 0, updates: 0, failed: false });
+    Object.assign(this, { ledger: null, until: null, requests: 0, updates: 0, failed: false });
     this.folder = new URLSearchParams(location.search).get("member");
     this.charts = new LedgerCharts($("charts"), $("keys"));
     const reload = (id, event, change) => $(id).addEventListener(event, () => {
@@ -41,17 +42,10 @@ class LedgerPage {
   }
 
   async load() {
-    const request = ++this.request;
+    const number = ++this.requests;
     const query = { member: this.folder, intervals: $("intervals").value, until: this.until, known: this.ledger?.version ?? "" };
-    let ledger = null, problem = "";
-    try {
-      const answer = await fetch(`/ledger?${new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null))}`);
-      if (answer.ok) ledger = await answer.json();
-      else problem = await answer.text();
-    } catch {
-      problem = "The page's server does not answer. Trying again.";
-    }
-    if (request !== this.request) return; // the user has changed the selection meanwhile
+    const { data: ledger = null, problem } = await request("/ledger", Object.fromEntries(Object.entries(query).filter(([, value]) => value !== null)));
+    if (number !== this.requests) return; // the user has changed the selection meanwhile
     this.failed = Boolean(problem);
     Object.assign($("problem"), { textContent: problem, hidden: !problem });
     if (ledger !== null) {

@@ -3,7 +3,7 @@
 import uPlot from "./vendor/uPlot.js";
 import { axes, decades } from "./curves.js";
 import { number } from "./data.js";
-import { request } from "./requests.js";
+import { linkToPage, request } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
@@ -83,7 +83,7 @@ class Runs {
     const first = element("td");
     first.append(tick);
     const link = element("a", run.name);
-    link.href = `/runs/${encodeURIComponent(run.name)}/`;
+    linkToPage(link, `/runs/${encodeURIComponent(run.name)}/`);
     const name = element("td");
     name.className = "text";
     name.append(link);
