@@ -39,6 +39,8 @@ _TEXT_AS_NUMBER = re.compile(r"\bstr\b|multiply sequence|string formatting|^ufun
 # What Python and asyncio say of None in place of a coroutine, and the methods of a node that return None.
 _NOT_AWAITABLE = re.compile(r"NoneType.*await|coroutine was expected, got None|an awaitable is required")
 _PLAIN_METHOD = re.compile(r"\.(send|broadcast|reply|record)\(")
+# What pickle says of a function or class in the copy of a script that an agent's process runs.
+_NOT_IN_MAIN = re.compile(r"(?:not found|not the same object) as __main__\.(\w+)")
 _MAX_INPUT_DEPTH = 4  # a plain choice; inputs may contain themselves
 _MAX_LISTED_KEYS = 8
 
@@ -61,9 +63,20 @@ def advise_on_error(error: BaseException) -> str:
             error.args[0], frames, values
         )
     advice = advice or _explain_received_tuple(error, values) or _explain_missing_message(error, values)
+    advice = advice or _explain_unpicklable_code(error)
     if (config := _find_config(values)) is not None and not config._nodes:
         advice = _explain_conversion(error, config, advice)
     return f"; {advice}" if advice else format_relative_path_advice(error)
+
+
+def _explain_unpicklable_code(error: BaseException) -> str | None:
+    """Name the remedy, if a script's function or class was given to a process pool, or pickled otherwise."""
+    if missing := _NOT_IN_MAIN.search(str(error)):
+        return (
+            f"an agent runs a copy of the script, which a process pool cannot import; move {missing[1]} into "
+            "a module, and import it from there"
+        )
+    return None
 
 
 def _explain_wrong_type(

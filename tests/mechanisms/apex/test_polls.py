@@ -199,6 +199,6 @@ def test_a_poll_with_marks_for_one_date_does_not_elect_a_mark(rows, decide):
 
 def test_a_voter_in_the_place_of_the_header_is_refused(tmp_path):
     rows = "Ada,Yes\nBen,No\nCem,Yes\n"
-    with pytest.raises(Invalid, match=r'the answer "Yes" in the header.*such as Name,Choice'):
+    with pytest.raises(Invalid, match=r'the answer "Yes" in the header.*a line above the first'):
         read(tmp_path, rows)
     assert list(read(tmp_path, f"Name,Choice\n{rows}")[0]) == ["Ada", "Ben", "Cem"]

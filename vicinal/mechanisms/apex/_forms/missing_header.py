@@ -38,9 +38,9 @@ def require_header(responses: Responses, answers: Sequence[int]) -> None:
     if is_ballot:
         raise table_error(
             f"{responses.file}: got the answer {format_for_error(headings[0])} in the header",
-            "a line above the first response, such as Name,Choice 1,Choice 2 or Name,Lake,Hill. If that is "
-            'the header, call the column of names "Name", or give the other columns headings that are no '
-            "answers",
+            'a line above the first response that says what each column holds: "Name" for names, "Choice 1" '
+            "for first choices, or an alternative for its ranks, scores or marks. If the file has that line, "
+            'call its column of names "Name", or choose headings that are no answers',
         )
 
 
