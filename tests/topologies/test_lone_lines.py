@@ -39,3 +39,17 @@ def test_a_node_without_edges_may_be_listed_with_the_others_or_at_the_end(text):
 
 def test_an_adjacency_list_may_begin_with_nodes_without_edges():
     assert read_nodes("0\n1\n2 3\n3\n", "g.adjlist") == [*"0123"]
+
+
+def test_both_remedies_for_a_first_edge_that_is_an_island_keep_a_lone_node():
+    island, others = "mill pond\n", "barn yard\nyard gate\nshed\n"
+    with pytest.raises(Invalid, match="put a header of source and target above it, or move it down"):
+        read_nodes(island + others)
+    nodes = ["barn", "gate", "mill", "pond", "shed", "yard"]
+    assert read_nodes(f"source target\n{island}{others}") == read_nodes(others + island) == nodes
+
+
+@pytest.mark.parametrize("row", ["shed,", "barn", "Exported on Monday"])
+def test_below_a_header_a_broken_edge_or_a_footnote_is_no_node(row):
+    with pytest.raises(Invalid, match=r"line 3: an edge of .* that has no other end"):
+        read_nodes(f"source,target\nbarn,yard\n{row}\nyard,gate\n")

@@ -142,7 +142,9 @@ def _describe_lone_first_line(table: TableReading, key: str) -> str | None:
         return f"{start}. If it is {other}, delete it; if it is a node, move it down"
     as_header = _advise_columns(key, cells) if len(cells) == 2 else _advise_columns(key)
     as_data = (
-        f'set {key}.format = "adjacency"' if width is None else "put a header of source and target above it"
+        f'set {key}.format = "adjacency"'
+        if width is None
+        else "put a header of source and target above it, or move it down"
     )
     return f"{start}. If it is a header, {as_header}; if it is a title, delete it; otherwise {as_data}"
 
