@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.runner.arrays.agents import echo
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -207,11 +208,32 @@ def test_a_column_of_the_graphs_addresses_names_the_rows(load):
     assert load(table, {"topology.edges": edges})[0] == 4
 
 
-def test_an_empty_cell_names_the_key_that_leaves_its_column_out(load):
-    table = "agent,load,year\na,1.5,2020\nb,2,\n"
+@pytest.mark.parametrize(
+    ("table", "expected"),
+    [
+        ("agent,role,load\na,,1.5\nb,leader,2\n", [None, 1.5]),
+        ("agent,load,role\na,1.5,\nb,2,\n", [1.5, None]),
+        ("agent,load\na,\nb,2\n", None),
+        ("agent,load,comment,\na,1.5,,\nb,2,,\n", 1.5),
+    ],
+    ids=["first row", "all rows", "only column", "no remarks"],
+)
+def test_an_empty_cell_is_none_in_the_place_of_its_column(table, expected, load):
+    assert load(table)[0] == expected
+
+
+def test_a_missing_value_of_a_frame_is_none_too():
+    frame = pytest.importorskip("pandas").DataFrame({"role": [None, "leader"], "load": [1, 2]}, ["a", "b"])
+    loaded = scenario_from_arguments([("a", "b")], agent=echo, utilities=frame)
+    assert [own["value"] for own in loaded.private.values()] == [[None, 1], ["leader", 2]]
+
+
+def test_for_a_mechanism_an_empty_cell_names_the_key_that_leaves_its_column_out(tmp_path):
+    (tmp_path / "loads.csv").write_text("agent,load,year\na,1.5,2020\nb,2,\n")
+    table = {"file": str(tmp_path / "loads.csv")}
     with pytest.raises(ScenarioError, match=r"no value for year.*utilities\.columns"):
-        load(table)
-    assert load(table, 'utilities.columns=["load"]')[0] == 1.5
+        scenario_from_arguments([("a", "b")], agent="consensus", utilities=table)
+    assert scenario_from_arguments([("a", "b")], agent="consensus", utilities=table | {"columns": ["load"]})
 
 
 def test_a_table_without_a_header_is_to_get_one(load):
@@ -231,13 +253,13 @@ def test_a_dict_with_a_table_of_agents_and_no_graph_is_a_scenario(tmp_path):
     assert scenario_from_arguments(scenario).agents == ("a", "b")
 
 
-def test_a_chosen_column_that_is_empty_in_all_rows_is_refused(load):
-    table = "agent,load,rating,cost\na,1,,7\nb,2,,8\n"
-    with pytest.raises(ScenarioError, match=r"the column 'rating' of loads\.csv is empty in all rows"):
-        load(table, {"utilities.columns": ["load", "rating", "cost"]})
+def test_a_chosen_column_that_is_empty_in_all_rows_shifts_no_other(load, tmp_path):
+    table = "agent,load,note,cost\na,1,,7\nb,2,,8\n"
+    assert load(table, {"utilities.columns": ["load", "note", "cost"]}) == ([1, None, 7], [])
+    chosen = {"file": str(tmp_path / "loads.csv"), "columns": ["load", "note", "cost"]}
+    with pytest.raises(ScenarioError, match=r"the column 'note' of .*loads\.csv is empty in all rows"):
+        scenario_from_arguments([("a", "b")], agent="consensus", utilities=chosen)
     assert load(table, {"utilities.columns": ["agent", "load", "cost"]}) == ([1, 7], [])
-    # In the last place it shifts nothing.
-    assert load(table, {"utilities.columns": ["load", "cost", "rating"]}) == ([1, 7], [])
 
 
 def test_four_agents_whose_numbers_count_from_zero_have_no_row_of_sums(tmp_path):

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Container, Hashable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import dropwhile
 from pathlib import Path
 from typing import Any
@@ -26,6 +26,7 @@ from vicinal.topologies._tables.table_file import (
     Records,
     check_distinct_columns,
     find_column,
+    is_remark_column,
     read_cells,
 )
 from vicinal.topologies._tables.total_rows import refuse_unlabelled_sums, require_summary
@@ -48,6 +49,7 @@ class AgentRow:
         said: the agent's data. For a frame or file it is column -> value, without empty cells.
         written: column -> its heading in a file and the cell's text.
         stated: the columns whose type the user has stated.
+        columns: those of its frame or file in their order, also where its cell is empty.
     """
 
     place: str
@@ -55,6 +57,13 @@ class AgentRow:
     said: Any
     written: Mapping[str, tuple[str, str]] = field(default_factory=dict, compare=False)
     stated: Container[str] = field(default=(), compare=False)
+    columns: Sequence[str] = field(default=(), compare=False)
+
+    def with_empty_cells(self) -> AgentRow:
+        """Return the row with None for each empty cell, if it is from a frame or a file."""
+        if not self.columns:
+            return self
+        return replace(self, said={name: self.said.get(name) for name in self.columns})
 
 
 def read_agent_table(
@@ -111,10 +120,22 @@ def _read_frame(
         header.append(_INDEX)
         for (_, row), label in zip(records, frame.index.tolist(), strict=True):
             row[_INDEX] = label
-        if frame.index.name is not None:
-            return build_agent_rows(records, _INDEX, names, key, notes)
-    column = _find_agent_column(header, records, names, key, notes)
-    return build_agent_rows(records, column, names, key, notes)
+    has_named_index = _INDEX in header and frame.index.name is not None
+    column = _INDEX if has_named_index else _find_agent_column(header, records, names, key, notes)
+    rows = build_agent_rows(records, column, names, key, notes)
+    columns = _list_data_columns(header, column, rows)
+    return [replace(row, columns=columns) for row in rows]
+
+
+def _list_data_columns(header: Sequence[str], agent_column: str, rows: Sequence[AgentRow]) -> list[str]:
+    """Return the named columns beside that of the agents, except one for remarks in which nobody wrote."""
+    filled = {name for row in rows for name in row.said}
+    return [
+        name
+        for name in header
+        if name != agent_column and not _UNNAMED.fullmatch(name)
+        if name in filled or not is_remark_column(name)
+    ]
 
 
 def _read_unnamed_rows(
@@ -174,16 +195,18 @@ def _read_file(
         column = find_column(table.agent, header, f"{key}.agent")
     rows = build_agent_rows(records, column, names, key, notes)
     headings = {name: name for name in header}
+    columns = _list_data_columns(header, column, rows)
     if table.columns:
         wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
         headings = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
+        columns = [new for new, old in headings.items() if old != column]
         if is_positional:
             _require_no_gap(rows, column, list(headings.values()), table, key)
         rows = [_select_cells(row, headings) for row in rows]
     types = _read_stated_types(table, header, headings, key)
     for k, row in enumerate(rows):
         written = {name: (headings[name], cell) for name, cell in row.said.items()}
-        rows[k] = AgentRow(row.place, row.agent, row.said, written, types)
+        rows[k] = AgentRow(row.place, row.agent, row.said, written, types, columns)
     convert_cells([(row.place, row.said) for row in rows], table, types, headings, separator, key, notes)
     return rows
 
