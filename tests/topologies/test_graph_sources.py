@@ -165,6 +165,28 @@ def test_a_file_with_other_nodes_than_numpy_would_give_gets_a_notice(text, is_lo
     assert has_lost_labels("g.csv") == has_lost_labels({"topology": {"file": "g.csv"}}) == is_lost
 
 
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"private": {0: 5, 1: 6, 2: 7}},
+        {"overrides": {"utilities.file": "inputs.csv"}},
+        {"overrides": {"faults.slow": {"0": 2}}},
+    ],
+    ids=["private", "table", "fault"],
+)
+def test_the_refusal_of_the_node_zero_says_that_a_matrix_counts_from_one(options):
+    Path("g.csv").write_text("0,1,1\n1,0,0\n1,0,0\n")
+    Path("inputs.csv").write_text("agent,load\n0,5\n1,6\n2,7\n")
+    for source in ("g.csv", {"topology": {"file": "g.csv"}}):
+        with pytest.raises(vicinal.ScenarioError, match="to count from 0, load it yourself") as refusal:
+            run(source, **options)
+        assert str(refusal.value).count("count from 1") == 1
+    Path("g.csv").write_text("source,target\n1,2\n1,3\n")
+    with pytest.raises(vicinal.ScenarioError) as refusal:
+        run("g.csv", **options)
+    assert "count from" not in str(refusal.value)
+
+
 @pytest.mark.parametrize(("labels", "is_lost"), [([1, 0], True), ([0, 1], False), ([7, 1], False)])
 def test_a_series_whose_labels_are_nodes_out_of_position_gets_a_notice(labels, is_lost):
     series = pytest.importorskip("pandas").Series([5, 6], labels)

@@ -19,16 +19,21 @@ def describe_file_nodes(
 ) -> list[str]:
     """Return a notice if a file's nodes differ from those that NumPy, pandas or networkx would give."""
     if counts_from_one:
-        return _give_notice(
-            f"{file} is a matrix without names, so its nodes count from 1; to count from 0, load it yourself "
-            "and pass the array"
-        )
+        return _give_notice(describe_counting_from_one(file))
     if nodes and all(isinstance(node, str) and _spells_other_node(node) for node in nodes):
         return _give_notice(
             f"the nodes of {file} stay text, such as {next(iter(nodes))!r}; write whole numbers with at "
             "most 18 plain digits, or read the file yourself and pass a networkx graph"
         )
     return []
+
+
+def describe_counting_from_one(file: str) -> str:
+    """Say how the nodes of a matrix without names are numbered, and how to number them as NumPy does."""
+    return (
+        f"{file} is a matrix without names, so its nodes count from 1; to count from 0, load it yourself and "
+        "pass the array"
+    )
 
 
 def _spells_other_node(name: str) -> bool:
