@@ -7,9 +7,6 @@ CONSTANT_LOADS = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
 
 
 def list_nested_code(code: CodeType) -> list[CodeType]:
-    """Return ``code`` and all functions, classes and comprehensions in it, each before those that it holds.
-
-    The digests of stored sweeps depend on this order.
-    """
+    """Return ``code`` and all functions, classes and comprehensions in it, the outer ones first."""
     inner = (constant for constant in code.co_consts if isinstance(constant, CodeType))
     return [code, *(nested for constant in inner for nested in list_nested_code(constant))]

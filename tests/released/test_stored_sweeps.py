@@ -3,6 +3,7 @@
 import csv
 import itertools
 import json
+import math
 import shutil
 from pathlib import Path
 from statistics import fmean
@@ -72,3 +73,20 @@ def test_the_sweep_is_not_continued_and_the_refusal_says_how_to_read_it(folder, 
     assert f"of vicinal {json.loads(before[folder / 'sweep.json'])['version']}, which" in refusal
     assert all(advice in refusal for advice in ("another --out", "vicinal export", "plot_sweep"))
     assert read_files(folder) == before
+
+
+def agent(config):
+    yield vicinal.Say()
+
+
+def test_a_new_sweep_moves_a_finished_one_aside_whole_and_refuses_an_unfinished_one(folder):
+    manifest = json.loads((folder / "sweep.json").read_text())
+    total = math.prod(map(len, [*manifest["grid"].values(), manifest["seeds"]]))
+    before = {path.relative_to(folder): content for path, content in read_files(folder).items()}
+    if len(read_finished_rows(folder)) < total:
+        with pytest.raises(vicinal.UserError, match="cannot continue"):
+            vicinal.sweep([(0, 1)], agent, lockstep=True, out=folder, library="pyarrow")
+    else:
+        vicinal.sweep([(0, 1)], agent, lockstep=True, out=folder, library="pyarrow")
+        folder /= "earlier-1"
+    assert {path.relative_to(folder): content for path, content in read_files(folder).items()} == before

@@ -152,7 +152,9 @@ def test_a_scenario_that_states_the_rule_of_its_stored_runs_has_their_hash():
 
 def sweep(scenario, out="sweep", **settings):
     overrides = {f"notices.{key}": value for key, value in settings.items()}
-    return vicinal.sweep(scenario, overrides=overrides, lockstep=True, out=out, library="pyarrow")
+    return vicinal.sweep(
+        scenario, overrides=overrides, lockstep=True, out=out, resume=True, library="pyarrow"
+    )
 
 
 @pytest.mark.parametrize(("name", "passes"), [("slow", True), ("interpreted-input", False)])

@@ -125,7 +125,9 @@ def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(s
 
 def test_a_scripts_function_that_is_named_as_text_resumes_only_unchanged(script, user_module, tmp_path):
     grid = {"mechanism.agent": ["__main__:mix"]}
-    sweep = partial(vicinal.sweep, PAIR, user_module(MIX).mix, grid, out=tmp_path / "out", **PROBLEM)
+    sweep = partial(
+        vicinal.sweep, PAIR, user_module(MIX).mix, grid, out=tmp_path / "out", resume=True, **PROBLEM
+    )
     script(MIX)
     assert sweep() == sweep()
     script("def mix(config):\n    yield Say(0)")
@@ -133,7 +135,7 @@ def test_a_scripts_function_that_is_named_as_text_resumes_only_unchanged(script,
         sweep()
 
 
-def test_a_sweep_of_a_scripts_code_resumes_only_with_out(script):
+def test_a_sweep_of_a_scripts_code_resumes_only_on_request(script):
     main = script(MIX)
     for main.SCALE in (1, 2):
         assert vicinal.sweep(PAIR, main.mix, **PROBLEM)["mean"].to_pylist() == [4.0 * main.SCALE]
@@ -141,7 +143,7 @@ def test_a_sweep_of_a_scripts_code_resumes_only_with_out(script):
     vicinal.sweep(PAIR, main.mix, out="kept", **PROBLEM)
     main.SCALE = 3
     with pytest.raises(vicinal.UserError, match="kept"):
-        vicinal.sweep(PAIR, main.mix, out="kept", **PROBLEM)
+        vicinal.sweep(PAIR, main.mix, out="kept", resume=True, **PROBLEM)
 
 
 @pytest.mark.processes

@@ -1,4 +1,4 @@
-"""Test that a sweep of a script resumes, and that no edit of its code or values reuses a stale row."""
+"""Test that a sweep of a script resumes on request, unless its code or inputs were edited."""
 
 import json
 import re
@@ -10,11 +10,12 @@ import pytest
 import vicinal
 
 STUDY = """
-import dataclasses, enum, importlib, os, pathlib, random, runpy, types
+import dataclasses, enum, importlib, os, pathlib, random, time, types
 from random import choice
 from numpy.random import rand
 import networkx as nx
 import study_settings
+from study_settings import STAMP
 from vicinal.mechanisms import Allocation, DirectMechanism
 
 SCALE = 2
@@ -29,13 +30,27 @@ SPACE.size = 61
 ORDER = {0, 8}
 HOLDER = types.SimpleNamespace(generator=np.random.rand.__self__)  # as in SciPy's distributions
 np.random.rand()
-FILE, DATA = "weights", pathlib.Path("data")
-DATA.mkdir(exist_ok=True)
-pathlib.Path(FILE).write_text("67")
-(DATA / "w.txt").write_text("71")
-pathlib.Path("params.py").write_text("K = 73")
-pathlib.Path("number.txt").write_text("7")
-pathlib.Path("other.txt").write_text("8")
+START = time.time()
+DEADLINE = START + 83
+BASE, COUNT = 67, 1
+DERIVED = abs(BASE)
+study_settings.BEGUN = time.time()
+for LAST in (71,):
+    pass
+HANDLERS = {}
+
+def register(function):
+    HANDLERS[function.__name__] = function
+
+@register
+def handle():
+    return 73
+
+def configure(level):
+    global LEVEL
+    LEVEL = level
+
+configure(89)
 
 class Colour(enum.Enum):
     RED = 11
@@ -43,6 +58,8 @@ class Colour(enum.Enum):
 @dataclasses.dataclass
 class Gain:
     factor: float = 1.5
+    begun = time.time()
+    limit = abs(97)
     @property
     def doubled(self):
         return 2 * self.factor
@@ -61,13 +78,14 @@ add = make_adder(17)
 def agent(config, bonus=19, *, extra=0):
     import study_late
     yield Say(1)
-    files = int(np.loadtxt("number.txt")) + int((HERE / "other.txt").read_text())
+    others = DERIVED + LAST + HANDLERS["handle"]() + LEVEL + (DEADLINE > STAMP) + len(HERE.name) * 0
     values = len(WORDS) + TABLE.sum() + Colour.RED.value + GAIN.doubled + GENERATOR.random() + choice([0])
     code = cached(0) + add(0) + study_settings.shift(0) + study_late.LATE + bonus + extra
+    code += sum(edge["weight"] for edge in config.in_edges.values())
     code += getattr(study_settings, "HIDDEN") + SPACE.size + next(iter(ORDER))
-    code += int(np.loadtxt(FILE)) + int((DATA / "w.txt").read_text()) + bool(HOLDER) + 0 * rand()
-    code += runpy.run_path("params.py")["K"] + importlib.import_module("study_named").K
-    return SCALE * config.private + config.rules["r"] + files + values + code
+    code += bool(HOLDER) + 0 * rand()
+    code += importlib.import_module("study_named").K
+    return SCALE * config.private + config.rules["r"] + others + values + code
 
 class Share(DirectMechanism[float]):
     part: float = 0.25
@@ -91,10 +109,16 @@ def study(source, **options):
         expected=lambda inputs: 43,
         lockstep=True,
         out="study",
+        resume=True,
         **options,
     )
 """
-SETTINGS = "OFFSET = 0\ndef shift(x):\n    return x + OFFSET + 47\n"
+SETTINGS = """import time
+OFFSET = BEGUN = 0
+STAMP = time.time()
+def shift(x):
+    return x + OFFSET + 47 + (BEGUN > STAMP)
+"""
 MODULES = {"study_settings.py": SETTINGS, "study_late.py": "LATE = 53\n", "study_named.py": "K = 79\n"}
 EDITS = {
     "constant": ("SCALE = 2", "SCALE = 3"),
@@ -106,19 +130,20 @@ EDITS = {
     "variable named by a text": ("59", "60"),
     "module as a namespace": ("61", "62"),
     "order of a set": ("{0, 8}", "{8, 0}"),
-    "file without a suffix": ("67", "68"),
-    "joined path": ("71", "72"),
-    "file that is run": ("73", "74"),
+    "variable behind an assignment": ("67", "68"),
+    "variable of a loop": ("71", "72"),
+    "registered function": ("73", "74"),
+    "computed variable": ("83", "84"),
+    "variable that a function sets": ("89", "90"),
+    "computed attribute of a class": ("97", "98"),
     "module named by a text": ("79", "80"),
-    "file": ('write_text("7")', 'write_text("6")'),
-    "file beside the script": ('write_text("8")', 'write_text("6")'),
     "enum": ("RED = 11", "RED = 12"),
     "property": ("2 * self.factor", "3 * self.factor"),
     "instance": ("factor=2.5", "factor=3.5"),
     "cached function": ("x + 13", "x - 13"),
     "closure": ("make_adder(17)", "make_adder(18)"),
     "default": ("bonus=19", "bonus=20"),
-    "operator": ("files + values", "files - values"),
+    "operator": ("others + values", "others - values"),
     "attribute": ("= 23", "= 24"),
     "input": ("31", "32"),
     "rule": ("41", "42"),
@@ -162,8 +187,9 @@ def test_every_edit_is_refused_and_leaves_the_folder_as_it_is(start, is_drawn, c
         with pytest.raises(vicinal.UserError, match="contains a sweep that differs in its"):
             start(*edit, is_drawn=is_drawn)
         assert read_folder() == stored, name
-    start("SCALE = 2", "# a comment\n\nUNUSED = 1\nSCALE = 2", is_drawn=is_drawn, seeds=2)
-    assert "1 of 2 runs are already done" in capsys.readouterr().err
+    for edit in [("SCALE = 2", "# a comment\n\nUNUSED = 1\nSCALE = 2"), ("67, 1", "67, 2")]:
+        assert start(*edit, is_drawn=is_drawn, seeds=2, library="pyarrow")["error"].null_count == 2
+    assert re.findall(r"(\d) of 2 runs are already done", capsys.readouterr().err) == ["1", "2"]
 
 
 LATE_IMPORTS = """
@@ -175,7 +201,8 @@ def agent(config):
     return study_late.read()
 
 def study(seeds):
-    table = vicinal.sweep([(0, 1)], agent, seeds=seeds, lockstep=True, out="study", library="pyarrow")
+    table = vicinal.sweep([(0, 1)], agent, seeds=seeds, lockstep=True, out="study", resume=True,
+                          library="pyarrow")
     return table["mean"].to_pylist()
 """
 LATE_MODULE = "K = 2\ndef read():\n    with open('w.txt') as file:\n        return K * int(file.read())\n"
@@ -197,17 +224,14 @@ def late(start, script):
 
 
 @pytest.mark.parametrize("first_lines", ["", "import study_late as helper"])
-def test_a_sweep_goes_on_whether_or_not_a_module_has_been_imported(late, first_lines, capsys, caplog):
+def test_a_sweep_goes_on_whether_or_not_a_module_has_been_imported(late, first_lines, capsys):
     main = late(first_lines)
     assert main.study(1) == [6]
     assert main.study(2) == [6, 6]  # the agents have imported it by now
     assert late().study(3) == [6, 6, 6]
     assert re.findall(r"(\d) of \d runs are already done", capsys.readouterr().err) == ["1", "2"]
-    assert "stale" not in caplog.text
 
 
-@pytest.mark.processes
-@pytest.mark.extended("starts Python")
 @pytest.mark.parametrize(
     "first_lines",
     [
@@ -224,30 +248,28 @@ def test_a_sweep_goes_on_if_the_script_only_assigns_to_a_name_that_a_module_has(
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 
 
-@pytest.mark.processes
-@pytest.mark.extended("starts Python")
 def test_changes_behind_a_module_that_only_agents_import_are_noticed(late):
     late().study(1)
     with pytest.raises(vicinal.UserError, match="differs in its code"):
         late("import study_late as helper; helper.K = 5").study(1)
-    with pytest.raises(vicinal.UserError, match="now differs in mean"):
-        late("from study_late import read; read.__globals__.update(K=5)").study(1)
-    Path("w.txt").write_text("4")
-    with pytest.raises(vicinal.UserError, match=r"differs in its code.*w\.txt"):
+    Path("study_late.py").write_text(LATE_MODULE.replace("2", "3"))
+    with pytest.raises(vicinal.UserError, match=r"differs in its code \(study_late\.py\)"):
         late().study(1)
 
 
 SPARSE = """
 import scipy.sparse
 W = scipy.sparse.csr_array(([0.5, 0.25, 2.0], [1, 0, 1], [0, 2, 3]))  # the first row is not sorted
-def agent(config):
+def total(config, matrix):
     yield Say(1)
-    return float(W.sum())
-study = functools.partial(vicinal.sweep, [(0, 1)], agent, lockstep=True, out="study")
+    return float(matrix.sum())
+def study(**options):
+    agent = functools.partial(total, matrix=W)
+    return vicinal.sweep([(0, 1)], agent, lockstep=True, out="study", resume=True, **options)
 """
 
 
-def test_a_sparse_matrix_counts_by_its_entries(start, script):
+def test_a_sparse_matrix_in_a_partial_counts_by_its_entries(start, script):
     pytest.importorskip("scipy")
     main = script(SPARSE)
     main.study()
@@ -264,7 +286,8 @@ TIMES = LinearOperator((3, 3), matvec=lambda v: 2 * v, dtype=float)
 def agent(config):
     yield Say(1)
     return float((TIMES @ np.ones(3)).sum())
-study = functools.partial(vicinal.sweep, [(0, 1)], agent, lockstep=True, out="study", library="pyarrow")
+study = functools.partial(vicinal.sweep, [(0, 1)], agent, lockstep=True, out="study", resume=True,
+                          library="pyarrow")
 """
 
 
@@ -277,27 +300,105 @@ def test_a_linear_operator_counts_by_its_function(start, script, capsys):
         script(OPERATOR.replace("2 * v", "3 * v")).study()
 
 
-def test_code_that_cannot_be_compared_never_resumes(start):
-    edit = ("Gain(factor=2.5)", "Gain(factor=2.5); import threading; GAIN.lock = threading.Lock()")
-    start(*edit)
-    with pytest.raises(vicinal.UserError, match=r"cannot be compared.*lock"):
-        start(*edit)
+CLOSURE = """
+import threading
+def make_agent(step, lock):
+    def agent(config):
+        yield Say(1)
+        with lock:
+            return step
+    return agent
+def study(step):
+    agent = make_agent(step, threading.Lock())
+    return vicinal.sweep([(0, 1)], agent, lockstep=True, out="study", resume=True, library="pyarrow")
+"""
 
 
-@pytest.mark.parametrize(
-    "lookup",
-    ["getattr(sys.modules[__name__], 'cached')", "globals().get('cached')", "__import__('__main__')"],
-)
-def test_code_that_looks_names_up_as_it_runs_never_resumes(start, lookup):
-    edit = ("    import study_late\n", f"    import study_late, sys\n    {lookup}\n")
-    start(*edit)
-    with pytest.raises(vicinal.UserError, match="cannot be compared"):
-        start(*edit)
+def test_a_closure_counts_by_its_numbers_also_beside_a_lock(script):
+    main = script(CLOSURE)
+    assert main.study(0.1) == main.study(0.1)
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        main.study(0.2)
+
+
+def test_in_a_notebook_only_the_latest_assignment_counts(script):
+    main = script("")
+    main._ih = []
+
+    def run_cell(text):
+        main._ih.append(text)
+        exec(text, vars(main))
+
+    call = "table = vicinal.sweep([(0, 1)], agent, lockstep=True, out='study', resume=True, seeds={})"
+    run_cell("STEPS = np.array([0.1])")
+    run_cell("def agent(config):\n    yield Say(1)\n    return STEPS[0]")
+    run_cell(call.format(1))
+    for edit in ("STEPS = np.array([0.2])", "STEPS[0] = 0.2", "STEPS = STEPS * 2"):
+        run_cell(edit)
+        with pytest.raises(vicinal.UserError, match=r"differs in its code \(STEPS\)"):
+            run_cell(call.format(2))
+        run_cell("STEPS = np.array([0.1])")
+        run_cell(call.format(2))
+    assert Path("study/cells.jsonl").read_text().count("\n") == 2
+
+
+TWO_AGENTS = """
+def right(config):
+    yield Say(1)
+    return 1
+def mended(config):
+    yield Say(1)
+    return 1 / 0
+def study(seeds):
+    grid = {"agent": [right, mended]}
+    options = {"lockstep": True, "out": "study", "resume": True, "library": "pyarrow"}
+    return vicinal.sweep([(0, 1)], grid=grid, seeds=seeds, **options).to_pylist()
+"""
+
+
+def test_a_mended_agent_repeats_its_errors_and_keeps_the_rows_of_the_others(script):
+    first = script(TWO_AGENTS).study(2)
+    assert script(TWO_AGENTS).study(2) == first  # an unchanged error is not repeated
+    main = script(TWO_AGENTS.replace("1 / 0", "1 / 2"))
+    main.study(1)
+    rows = main.study(2)
+    assert [row["mean"] for row in rows] == [1, 1, 0.5, 0.5]
+    assert [row["cpu_seconds"] for row in rows[:2]] == [row["cpu_seconds"] for row in first[:2]]
+
+
+SHARED = """
+TABLE = {}
+def draw(seed):
+    TABLE["seed"] = seed
+    return [(0, 1)]
+def agent(config):
+    yield Say(1)
+def metrics(result):
+    return {"noted": TABLE["seed"]}
+table = vicinal.sweep(draw, agent, seeds=3, metrics=metrics, lockstep=True, library="pyarrow")
+"""
+
+
+def test_draws_that_differ_only_in_a_variable_are_not_taken_for_equal(script):
+    assert script(SHARED).table["noted"].to_pylist() == [0, 1, 2]
+
+
+def test_a_named_graph_counts_by_the_content_of_its_file(script):
+    main = script(TWO_AGENTS)
+    options = {"lockstep": True, "out": "study", "resume": True, "library": "pyarrow"}
+    graphs = {"first": [(0, 1)], "second": "g.csv"}
+    Path("g.csv").write_text("source,target\na,b\n")
+    first = vicinal.sweep(graphs, main.right, **options)
+    reordered = vicinal.sweep(dict(reversed(graphs.items())), main.right, **options)
+    assert reordered["cpu_seconds"].to_pylist() == first["cpu_seconds"].to_pylist()[::-1]
+    Path("g.csv").write_text("source,target\na,c\n")
+    with pytest.raises(vicinal.UserError, match="differs in its graph"):
+        vicinal.sweep(graphs, main.right, **options)
 
 
 def test_an_edit_is_refused_also_with_new_seeds_alone(start):
     start()
-    with pytest.raises(vicinal.UserError, match=r"differs in its code.*number\.txt"):
+    with pytest.raises(vicinal.UserError, match=r"differs in its code \(SCALE\)"):
         start(*EDITS["constant"], seeds=[5])
 
 
@@ -316,11 +417,11 @@ def test_a_variable_that_the_script_sets_counts_but_not_what_the_runs_leave_in_a
     def sweep_twice(k):
         sys.modules.pop("study_late", None)
         agent = script(f"import study_late\nstudy_late.K = {k}").study_late.agent
-        options = {"lockstep": True, "out": "study", "library": "pyarrow"}
+        options = {"lockstep": True, "out": "study", "resume": True, "library": "pyarrow"}
         return [vicinal.sweep([(0, 1)], agent, **options).to_pylist() for _ in range(2)]
 
     first, second = sweep_twice(1)
-    with pytest.raises(vicinal.UserError, match=r"differs in its variables \(study_late\.K\)"):
+    with pytest.raises(vicinal.UserError, match=r"differs in its code \(.*study_late\.K"):
         sweep_twice(2)
     assert sweep_twice(1) == [first, first] == [second, second]  # equal times show reused rows
 
@@ -333,7 +434,8 @@ def test_the_next_process_resumes_and_takes_further_seeds_and_sizes(run_script, 
     calls = """
 study(draw, seeds={count}, jobs={count})
 ones = lambda graph: dict.fromkeys(graph, 1.0)
-vicinal.sweep(nx.path_graph, Share, {{"n": range(2, 2 + {count})}}, private=ones, lockstep=True, out="shares")
+vicinal.sweep(nx.path_graph, Share, {{"n": range(2, 2 + {count})}}, private=ones, lockstep=True, out="shares",
+              resume=True)
 """
     for count in (1, 2):
         monkeypatch.setenv("PYTHONHASHSEED", str(count))

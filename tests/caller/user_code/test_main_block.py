@@ -1,8 +1,5 @@
 """Test what counts of a module's block under ``if __name__ == "__main__":``, which no agent runs."""
 
-import functools
-import sys
-
 import pytest
 
 import vicinal
@@ -48,23 +45,3 @@ def test_only_a_path_that_an_import_may_reach_gets_a_notice(model, condition, na
 def test_a_module_that_the_block_imports_is_bundled(model, tmp_path):
     name = model('__name__ == "__main__"').__name__
     assert collect_user_files([f"{name}:agent"], tmp_path).digests.keys() == {f"{name}.py", "drawing.py"}
-
-
-@pytest.mark.parametrize("has_run", [False, True])
-def test_a_sweep_names_an_edited_file_of_the_block_only_if_the_block_has_run(
-    model, tmp_path, monkeypatch, has_run
-):
-    module = model('__name__ == "__main__"')
-    if has_run:
-        monkeypatch.setattr(sys.modules["__main__"], "__file__", module.__file__, raising=False)
-    sweep = functools.partial(
-        vicinal.sweep, [(0, 1)], module.agent, lockstep=True, out="study", library="pyarrow"
-    )
-    (tmp_path / "first.png").write_text("first")
-    first = sweep()
-    (tmp_path / "first.png").write_text("drawn again")
-    if has_run:
-        with pytest.raises(vicinal.UserError, match=r"first\.png"):
-            sweep()
-    else:
-        assert sweep() == first

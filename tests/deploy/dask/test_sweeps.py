@@ -171,8 +171,18 @@ def test_an_interrupted_sweep_stops_its_runs_and_resumes(url, scenario, monkeypa
     options = ["--grid", "mechanism.rules.fault=none,wait", "--seeds", "0", "--out", "sweep"]
     monkeypatch.setattr("vicinal._studies.sweep.plotting.figure.build_metric_figure", lambda *_, **__: None)
     monkeypatch.setattr("vicinal._show.figures.canvas.save_figure", lambda *_: None)
-    assert main(["sweep", scenario, *options, "--workers", url]) == 0
+    assert main(["sweep", scenario, *options, "--workers", url]) == 2
+    assert "unfinished sweep" in capsys.readouterr().err
+    assert main(["sweep", scenario, *options, "--workers", url, "--resume"]) == 0
     assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
+@pytest.mark.extended("starts real processes")
+def test_a_second_sweep_on_workers_reuses_rows_only_on_request(url, scenario, capsys):
+    for options, reuses in [({}, False), ({"resume": True}, True), ({}, False)]:
+        sweep(scenario, {}, workers=url, out="sweep", **options)
+        assert ("are already done" in capsys.readouterr().err) == reuses
+    assert len(list(Path("sweep").rglob("cells.jsonl"))) == 2
 
 
 def test_a_worker_with_another_build_is_refused_before_anything_is_written(
@@ -213,7 +223,7 @@ def test_a_silent_scheduler_ends_the_sweep_only_after_a_while(
     monkeypatch.setattr(dispatcher, "OUTAGE_TIMEOUT", timeout)
     monkeypatch.setattr(dispatcher, "REFRESH_SECONDS", 0.0)
     assert main(["sweep", scenario, "--workers", url, "--seeds", "0"]) == code
-    assert ("the next answer" if timeout else "repeat the sweep to resume") in capsys.readouterr().err
+    assert ("the next answer" if timeout else "with its folder as `out`") in capsys.readouterr().err
 
 
 @pytest.mark.extended("starts real processes")

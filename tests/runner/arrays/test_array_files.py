@@ -71,7 +71,7 @@ def test_a_resumed_sweep_replaces_a_damaged_array():
     assert JOBS["sweep"]()
     next(Path("out/arrays").iterdir()).write_text("damaged")
     table = vicinal.sweep(
-        PAIR, import_agents().add_neighbours, **PROBLEM, **OPTIONS, seeds=2, library="pyarrow"
+        PAIR, import_agents().add_neighbours, **PROBLEM, **OPTIONS, seeds=2, resume=True, library="pyarrow"
     )
     assert table["error"].to_pylist() == [None, None]
 

@@ -53,7 +53,7 @@ def test_edited_data_resumes_no_old_row(from_files, tmp_path):
     problem["private"]["b"]["rows"][3] += 1
     assert repeat() == [mean_of(problem)]
     with pytest.raises(UserError):
-        repeat(out=first)
+        repeat(out=first, resume=True)
 
 
 def test_a_sweep_reads_each_file_once(tmp_path, monkeypatch):

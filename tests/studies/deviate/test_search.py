@@ -76,6 +76,7 @@ def test_compare_finds_the_gain_in_a_users_own_mechanism():
 def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, capsys):
     graph, problem = [("ann", "ben")], {"agent": FirstPrice, "private": {"ann": 10.0, "ben": 4.0}}
     options = {"grid": {"environment.values.ben": [4.0, 7.0]}, "lockstep": True, "out": tmp_path / "sweep"}
+    options["resume"] = True
     plain = vicinal.sweep(graph, **options, **problem)
     assert (list(plain.tax_sum), list(plain.welfare), "gain" in plain) == ([10, 10], [10, 10], False)
     with pytest.raises(vicinal.UserError, match="gain=True"):

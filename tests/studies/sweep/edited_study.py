@@ -156,4 +156,4 @@ def _check_edit_during_sweep(name, rows, before, out, **options):
         assert len(saved) == rows
         assert saved == [before[row["cell"]] for row in saved], name
     with pytest.raises(UserError, match="contains a sweep that differs"):
-        sweep(out=out)
+        sweep(out=out, resume=True)

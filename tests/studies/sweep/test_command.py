@@ -85,11 +85,11 @@ def test_finished_runs_are_not_repeated_and_more_can_be_added(tmp_path, capsys, 
     assert len(played) == 6
     first = pq.read_table(out / "sweep.parquet")
     code, said, _ = run_command(capsys, *SMALL, *GRID, "--out", out, "--json")
-    assert (code, len(played)) == (0, 6 + 1)  # the spot check
+    assert (code, len(played)) == (0, 6)
     assert pq.read_table(out / "sweep.parquet").equals(first)
     assert json.loads(said)["runs"] == 6
     run_command(capsys, *SMALL, "--grid", "environment.eta=26.0", "--seeds", "0-4", "--out", out)
-    assert [seed for _, seed in played[7 + 1 :]] == [3, 4]
+    assert [seed for _, seed in played[6:]] == [3, 4]
     assert len(pq.read_table(out / "sweep.parquet")) == 5
 
 
@@ -99,7 +99,7 @@ def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatc
     for _ in range(2):
         run_command(capsys, *SMALL, "--seeds", "0-1")
     run_command(capsys, *SMALL, "--seeds", "0-2")
-    assert len(played) == 2 + 1 + 3  # the second command repeats a run as its spot check
+    assert len(played) == 2 + 3
     assert len(list((tmp_path / "runs").iterdir())) == 2
 
 
@@ -146,7 +146,7 @@ def test_run_with_a_truncated_line_is_repeated(tmp_path, capsys, played):
     lines = (out / "cells.jsonl").read_bytes()
     (out / "cells.jsonl").write_bytes(lines[:-40])
     code, _, _ = run_command(capsys, *SMALL, *GRID, "--out", out)
-    assert (code, len(played)) == (0, 6 + 1 + 1)  # with the spot check
+    assert (code, len(played)) == (0, 6 + 1)
     assert played[-1] == played[5]
     assert (out / "cells.jsonl").read_bytes().count(b"\n") == 6
     assert len(pq.read_table(out / "sweep.parquet")) == 6
@@ -169,9 +169,9 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
     assert (rows[2]["rounds"], rows[2]["kept"]) == (None, False)
     count = len(played)
     run_command(capsys, *one)
-    assert len(played) == count + 1  # the spot check
+    assert len(played) == count
     run_command(capsys, *one, "--again")
-    assert len(played) == count + 1 + 1 + 2
+    assert len(played) == count + 2
 
 
 @pytest.mark.parametrize(

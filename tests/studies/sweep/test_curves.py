@@ -165,14 +165,14 @@ def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folde
     for entry in entries:
         del entry["row"]["bytes_to_tolerance"], entry["row"]["seconds_to_tolerance"]
     Path("out/cells.jsonl").write_text("".join(json.dumps(entry) + "\n" for entry in entries))
-    assert main([*COMMAND, BOTH, "--out=out", "--metric=bytes_to_tolerance"]) == 0
+    assert main([*COMMAND, BOTH, "--out=out", "--resume", "--metric=bytes_to_tolerance"]) == 0
     assert read_log() == entries
     assert main(["plot", "out", "--what=bytes_to_tolerance", "--format=svg"]) == 0
     assert main(["plot", "out", "--x=bytes"]) == 2
     assert "repeat it with --curves" in capsys.readouterr().err
 
     for options in (["--curves"], ["--x=bytes"], []):
-        assert main([*COMMAND, BOTH, "--out=out", *options]) == 0
+        assert main([*COMMAND, BOTH, "--out=out", "--resume", *options]) == 0
     repeated = [entry["row"] for entry in read_log()[2:]]
     assert [row["curve.error"] for row in repeated] == [[1.0, 0.5, 0.25], [0.5, 0.125, 0.03125]]
     # Each of the two agents sends a float of 9 bytes in each round.
@@ -186,10 +186,10 @@ def test_an_older_sweep_resumes_with_nulls_and_repeats_its_runs_for_curves(folde
 def test_an_edit_of_any_function_in_the_grid_is_noticed(folder, capsys):
     assert main([*COMMAND, BOTH]) == 0
     (first,) = Path("runs").iterdir()
-    assert main([*COMMAND, "--grid=mechanism.agent=quarters:shrink", f"--out={first}"]) == 0
+    assert main([*COMMAND, "--grid=mechanism.agent=quarters:shrink", f"--out={first}", "--resume"]) == 0
     Path("quarters.py").write_text(CODE.replace("DIVISOR", "8.0"))
-    assert main([*COMMAND, BOTH, f"--out={first}"]) == 2
-    assert "differs in its modules" in capsys.readouterr().err
+    assert main([*COMMAND, BOTH, f"--out={first}", "--resume"]) == 2
+    assert "differs in its code (quarters.py)" in capsys.readouterr().err
     assert main([*COMMAND, BOTH]) == 0
     assert len(list(Path("runs").iterdir())) == 2
 

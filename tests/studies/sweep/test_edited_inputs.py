@@ -3,7 +3,6 @@
 import hashlib
 import importlib
 import json
-import os
 from contextlib import nullcontext
 from pathlib import Path
 
@@ -57,9 +56,9 @@ def test_jobs_keep_large_files_that_are_deleted_during_the_sweep(monkeypatch):
 
 def test_a_stopped_sweep_resumes_once_its_module_is_restored():
     with after_rows(1, lambda: append("edited_mean.py", "def (")), pytest.raises(UserError, match="1 of 2"):
-        sweep(seeds=1, out="out")
+        sweep(seeds=1, out="out", resume=True)
     write("edited_mean.py", 0)
-    assert sweep(seeds=1, out="out") == sweep(seeds=1, out="fresh")
+    assert sweep(seeds=1, out="out", resume=True) == sweep(seeds=1, out="fresh")
 
 
 def test_saving_the_same_content_or_a_swap_file_does_not_stop_a_sweep():
@@ -103,27 +102,11 @@ def test_a_new_file_stops_code_that_walks_a_folder_but_not_a_random_walk(code, s
         assert len(sweep(seeds=1)) == 2
 
 
-def test_an_edited_hidden_file_in_an_included_folder_gets_a_notice(caplog):
-    Path("extras/.env").touch()
-    with after_rows(1, lambda: append("extras/.env", "GAIN=2")):
-        sweep(seeds=1)
-    assert "extras/.env changed after the sweep" in caplog.text
-
-
-def test_data_that_are_saved_in_another_form_resume(caplog):
+def test_data_that_are_saved_in_another_form_resume():
     before = sweep(seeds=1, out="out")
     append("first.csv", "\n")
-    assert sweep(seeds=1, out="out") == sweep(seeds=1, out="out") == before
+    assert sweep(seeds=1, out="out", resume=True) == before
     assert Path("out/cells.jsonl").read_text().count("\n") == 2
-    assert caplog.text.count("first.csv changed, but not in what vicinal reads") == 1
-
-
-def test_any_edit_counts_in_a_graph_file_that_the_code_names_too():
-    append("edited_mean.py", 'WEIGHTS = "first.csv"')
-    sweep(seeds=1, out="out")
-    append("first.csv", "\n")
-    with pytest.raises(UserError, match=r"differs in its data \(first.csv\)"):
-        sweep(seeds=1, out="out")
 
 
 LOAD_OWN_SCENARIOS = """
@@ -157,29 +140,17 @@ def test_each_version_of_the_data_resumes_in_its_own_default_folder():
 def test_the_digest_of_a_file_outlasts_a_grid_without_it():
     sweep(seeds=1, out="out")
     write("second.csv", 1)
-    sweep({"topology.file": ["first.csv"]}, seeds=1, out="out")
+    sweep({"topology.file": ["first.csv"]}, seeds=1, out="out", resume=True)
     with pytest.raises(UserError, match=r"differs in its data \(second.csv\)"):
-        sweep(seeds=1, out="out")
+        sweep(seeds=1, out="out", resume=True)
 
 
 def test_a_grid_of_functions_does_not_resume_with_another_included_file():
     grid = {"mechanism.agent": ["edited_mean:average"]}
     sweep(grid, seeds=1, out="out")
     write("extras/VERSION.txt", 1)
-    with pytest.raises(UserError, match="differs in its modules"):
-        sweep(grid, seeds=1, out="out")
-
-
-@pytest.mark.extended(only=["gain.txt"])
-@pytest.mark.parametrize("name", ["gain.txt", "named.dat"])
-def test_an_edited_file_outside_include_refuses_the_folder(name, caplog):
-    overrides = {"include": ["extras"], "mechanism.rules.source": "named.dat"}
-    Path("named.dat").touch()
-    sweep(seeds=1, overrides=overrides, out="out")
-    assert "changed after" not in caplog.text
-    append(name, "1")
-    with pytest.raises(UserError, match=rf"differs in its data \({name}\)"):
-        sweep(seeds=1, overrides=overrides, out="out")
+    with pytest.raises(UserError, match="differs in its included files"):
+        sweep(grid, seeds=1, out="out", resume=True)
 
 
 def test_a_run_notes_the_digests_of_its_data():
@@ -262,20 +233,3 @@ def test_a_sweep_stops_at_an_edited_module_that_copied_code_imports(monkeypatch)
     problem = copy_calling("average", monkeypatch)
     with after_rows(1, lambda: write("edited_helper.py", 1)), pytest.raises(UserError, match="edited_helper"):
         vicinal.sweep([(0, 1)], **problem, seeds=2, lockstep=True, jobs=2)
-
-
-@pytest.mark.extended("repeats the edit of a file that the code names, beside a harmless edit")
-def test_a_harmless_edit_does_not_excuse_that_of_a_file_which_the_code_names():
-    append("edited_mean.py", 'WEIGHTS = "first.csv"')
-    sweep(seeds=1, out="out")
-    append("first.csv", "\n")
-    append("second.csv", "\n")
-    with pytest.raises(UserError, match="differs in its data"):
-        sweep(seeds=1, out="out")
-
-
-def test_a_folder_and_a_file_that_is_saved_unchanged_get_no_notice(caplog):
-    Path("folder.dat").mkdir()
-    with after_rows(1, lambda: os.utime("gain.txt", (0, 0))):
-        sweep(seeds=1, overrides={"include": ["extras"], "mechanism.rules.source": "folder.dat"})
-    assert "changed after" not in caplog.text

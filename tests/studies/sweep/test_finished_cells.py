@@ -1,5 +1,6 @@
-"""Test the stored rows of a sweep, and the settings under which they resume."""
+"""Test the stored rows of a sweep."""
 
+import contextlib
 import json
 
 import pyarrow.parquet as pq
@@ -12,30 +13,15 @@ from vicinal._studies.sweep.storing.finished_cells import FinishedCells, parse_f
 from vicinal._studies.sweep.storing.row_notices import warn_of_omitted_rows
 from vicinal.errors import UserError
 
-IDENTITY = {
-    "format": 3,
-    "version": "1.0",
-    "scenario": "content",
-    "modules": {"a.py": "1"},
-    "grid_modules": {},
-    "data": {},
-    "unlisted": {},
-    "variables": {},
-    "overrides": [],
-    "mode": "virtual",
-}
 GRID = {"k": ("7", "8")}
 FIRST, SECOND = list_cells(GRID, [3])
-FUNCTIONS = {"agent": ["a:f"]}
 
 
-def open_sweep(folder, grid=GRID, **changes):
-    return FinishedCells(folder, IDENTITY | changes, grid, [3])
-
-
-def store_manifest(folder, changes):
-    (folder / "sweep.json").write_text(json.dumps(IDENTITY | changes))
-    (folder / "cells.jsonl").write_text(json.dumps({"cell": [], "seed": 0, "row": {"error": None}}) + "\n")
+@contextlib.contextmanager
+def open_sweep(folder):
+    with FinishedCells(folder) as finished:
+        finished.begin({"version": "1.0", "identity": {}}, [])
+        yield finished
 
 
 def tabulate(folder, row):
@@ -93,35 +79,10 @@ def test_only_old_rows_in_which_a_section_overwrote_its_key_are_left_out(tmp_pat
     assert [cell.seed for cell in parse_finished_cells(lines, tmp_path)[0]] == [1, 2]
 
 
-@pytest.mark.parametrize(
-    ("stored", "cause"),
-    [
-        ({"format": 4}, "format 4"),
-        ({"scenario": "other"}, "its scenario"),
-        ({"mode": "lockstep", "overrides": ["k=1"]}, "overrides and mode"),
-        ({"modules": {}}, "modules"),
-        ({"modules": {"b.py": "1"}}, "modules"),
-        ({"modules": {"a.py": "2"}, "grid": FUNCTIONS}, "modules"),
-        ({"modules": {"b.py": "1", "data.csv": "1"}, "grid": FUNCTIONS}, "modules"),
-    ],
-)
-def test_a_sweep_with_other_settings_does_not_resume(tmp_path, stored, cause):
-    store_manifest(tmp_path, stored)
-    with pytest.raises(UserError, match=cause), open_sweep(tmp_path):
+def test_a_later_format_is_refused(tmp_path):
+    (tmp_path / "sweep.json").write_text(json.dumps({"format": 5}))
+    with pytest.raises(UserError, match="format 5"), open_sweep(tmp_path):
         pass
-
-
-@pytest.mark.parametrize(
-    ("stored", "kept"),
-    [
-        ({"modules": {"b.py": "2"}, "grid": FUNCTIONS}, {"grid_modules": {"b.py": "2"}}),
-        ({"data": {"g.csv": "1"}}, {"data": {"g.csv": "1"}}),
-    ],
-)
-def test_a_resumed_sweep_keeps_what_its_rows_depend_on(tmp_path, stored, kept):
-    store_manifest(tmp_path, stored)
-    with open_sweep(tmp_path):
-        assert kept.items() <= json.loads((tmp_path / "sweep.json").read_text()).items()
 
 
 @pytest.mark.parametrize("name", ["notes.txt", "cells.jsonl"])

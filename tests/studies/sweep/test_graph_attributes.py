@@ -33,15 +33,15 @@ def test_other_weights_get_a_directory_of_their_own(in_file, tmp_path, monkeypat
 @pytest.mark.parametrize("in_file", [False, True])
 def test_a_stated_directory_refuses_other_weights(in_file, tmp_path):
     sweep(1, in_file=in_file, out=tmp_path / "out")
-    with pytest.raises(UserError, match="attributes of the graph"):
-        sweep(2, in_file=in_file, out=tmp_path / "out")
+    with pytest.raises(UserError, match=r"differs in its data \((the attributes of the graph|g.csv)\)"):
+        sweep(2, in_file=in_file, out=tmp_path / "out", resume=True)
 
 
 @pytest.mark.parametrize("in_file", [False, True])
 def test_weights_that_nobody_reads_may_change(in_file, tmp_path):
     for weight in (1, 2):
-        assert sweep(weight, in_file=in_file, reads=False, out=tmp_path / "out")
-    assert len((tmp_path / "out" / "cells.jsonl").read_text().splitlines()) == 1
+        assert sweep(weight, in_file=in_file, reads=False, out=tmp_path / "out", resume=True)
+    assert [len(log.read_text().splitlines()) for log in tmp_path.rglob("cells.jsonl")] == [1]
 
 
 def test_weighted_edges_of_a_grid_replace_those_of_the_graph(tmp_path):

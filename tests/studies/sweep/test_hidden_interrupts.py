@@ -49,7 +49,9 @@ def agent(config):
 
 
 def sweep(out):
-    return vicinal.sweep(nx.path_graph(2), agent, seeds=3, lockstep=True, out=out, library="pyarrow")
+    return vicinal.sweep(
+        nx.path_graph(2), agent, seeds=3, lockstep=True, out=out, resume=True, library="pyarrow"
+    )
 
 
 @pytest.mark.parametrize("hide", [fail_while_cleaning_up, wrap_in_another_error, swallow])

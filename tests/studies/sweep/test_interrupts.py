@@ -44,6 +44,7 @@ def sweep(out, jobs=1):
         curves=True,
         jobs=jobs,
         out=out,
+        resume=True,
         progress=False,
         library="pyarrow",
     )
@@ -121,6 +122,7 @@ def test_an_interrupted_sweep_writes_the_table_of_its_finished_runs(jobs, tmp_pa
     with pytest.raises(KeyboardInterrupt) as stop, press_at(2, saves_row):  # before the third row is saved
         sweep("study", jobs)
     assert stop.value.__notes__[0].startswith("stopped after 2 of 4 runs, which are kept in 'study'")
+    assert stop.value.__notes__[0].endswith("repeat the call with out='study', resume=True")
     assert len(stop.traceback) < 10
     kept = list_rows(pq.read_table("study/sweep.parquet"))
     assert len(kept) == 2

@@ -31,7 +31,9 @@ def agent(config):
 
 def sweep(steps, function=agent, **options):
     grid = {"rules.step": steps}
-    return vicinal.sweep([(0, 1)], function, grid, lockstep=True, out="study", library="pyarrow", **options)
+    return vicinal.sweep(
+        [(0, 1)], function, grid, lockstep=True, out="study", resume=True, library="pyarrow", **options
+    )
 
 
 @pytest.fixture(autouse=True)
@@ -119,7 +121,7 @@ def test_mended_metrics_replace_errors_but_no_results(capsys):
         sweep([1, 2], metrics=lambda result: {"first": -result.values[0]})
 
 
-def test_metrics_can_be_mended_in_the_module_of_the_agent(tmp_path, monkeypatch, capsys):
+def test_metrics_can_be_mended_in_the_module_of_the_agent(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
 
@@ -133,8 +135,6 @@ def test_metrics_can_be_mended_in_the_module_of_the_agent(tmp_path, monkeypatch,
             del sys.modules["mended_lab"]
 
     assert "AttributeError" in start(LAB)["error"]
-    start(LAB)
-    assert "1 of 1 runs are already done" in capsys.readouterr().err  # an unchanged error is not repeated
     assert start(LAB.replace("value[", "values["))["first"] == 1
     with pytest.raises(vicinal.UserError, match="differs in its"):
         start(LAB.replace("value[0]", "values[1]"))

@@ -90,7 +90,9 @@ def test_keys_of_the_environment_need_no_placeholder(key, tmp_path, capsys):
     def study(capacities):
         values = [share_link(x) if key == "environment" else {"x": x} for x in capacities]
         grid = {key: values} if key == "environment" else {key: values, "environment.needs": [needs]}
-        return sweep(HUB, "trading-post", grid, metrics=measure, out=tmp_path)["amount of a"].to_pylist()
+        return sweep(HUB, "trading-post", grid, metrics=measure, out=tmp_path, resume=True)[
+            "amount of a"
+        ].to_pylist()
 
     needs = share_link(0)["needs"]
     assert study([4, 6]) == pytest.approx([2, 3])

@@ -94,7 +94,8 @@ def test_values_are_stored_as_they_would_be_typed_and_text_stays_text(tmp_path):
     assert table["title"].to_pylist() == titles
     stored = json.loads((tmp_path / "sweep.json").read_text())
     assert stored["grid"] == {"title": ["two-words", '"true"', '"a,b"']}
-    assert stored["overrides"] == ["record.every=0"]
+    options = {"overrides": {"record.every": 0}, "seeds": [4], "resume": True}
+    assert sweep_one_round([(0, 1)], tmp_path, {"title": titles}, **options) == table
 
 
 @pytest.mark.extended(only=["a b,b c,x y-grid2-diameters2"])

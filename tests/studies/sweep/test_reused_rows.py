@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("study")
 def test_reused_rows_are_counted_in_one_line(capsys):
     sweep({}, seeds=1, out="out")
     assert capsys.readouterr().err == ""
-    sweep({}, seeds=3, out="out")
+    sweep({}, seeds=3, out="out", resume=True)
     (line,) = capsys.readouterr().err.splitlines()
     assert line.startswith("out: 1 of 3 runs are already done")
     assert "choose another out=" in line
@@ -24,9 +24,9 @@ def test_reused_rows_are_counted_in_one_line(capsys):
 
 def test_a_wish_for_quiet_hides_that_line(capsys, caplog):
     sweep({}, seeds=1, out="out")
-    sweep({}, seeds=1, out="out", progress=False)
+    sweep({}, seeds=1, out="out", resume=True, progress=False)
     with caplog.at_level(logging.ERROR, "vicinal"):
-        sweep({}, seeds=1, out="out")
+        sweep({}, seeds=1, out="out", resume=True)
     assert capsys.readouterr().err == ""
 
 
@@ -37,35 +37,8 @@ def test_each_value_of_a_module_variable_has_its_own_sweep():
     for step in (1, 2):
         sys.modules["edited_mean"].STEP = step
         assert (sweep({}, seeds=1) == rows) == (step == 1)
-    with pytest.raises(vicinal.UserError, match=r"differs in its variables \(edited_mean.STEP\)"):
-        sweep({}, seeds=1, out="out")
-
-
-@pytest.mark.extended(but=["./load.txt"])
-@pytest.mark.parametrize("path", ["./load.txt", "../{name}/load.txt", "{folder}/load.txt", "~/load.txt"])
-def test_an_edited_file_is_named_once_however_the_code_spells_its_path(path, tmp_path, monkeypatch):
-    monkeypatch.setenv("HOME", str(tmp_path))
-    Path("edited_helper.py").write_text(
-        f"GAIN = 1\nFILE = {path.format(name=tmp_path.name, folder=tmp_path)!r}"
-    )
-    for _ in range(2):
-        Path("load.txt").write_text("1")
-        sweep({}, seeds=1, out="out")
-    Path("load.txt").write_text("2")
-    with pytest.raises(vicinal.UserError, match="differs in its data") as refusal:
-        sweep({}, seeds=1, out="out")
-    assert str(refusal.value).count("load.txt") == 1
-
-
-def test_an_edited_file_in_the_working_folder_is_named(tmp_path, monkeypatch):
-    Path("edited_helper.py").write_text("GAIN = 1\nFILE = 'load.txt'")
-    Path("work").mkdir()
-    monkeypatch.chdir("work")
-    Path("load.txt").write_text("1")
-    vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow", out="out")
-    Path("load.txt").write_text("2")
-    with pytest.raises(vicinal.UserError, match=r"load.txt\); choose another"):
-        vicinal.sweep(tmp_path / "study.toml", lockstep=True, library="pyarrow", out="out")
+    with pytest.raises(vicinal.UserError, match=r"differs in its code \(edited_mean.STEP\)"):
+        sweep({}, seeds=1, out="out", resume=True)
 
 
 def test_a_skipped_link_is_named_with_advice_that_works(caplog):
@@ -76,8 +49,8 @@ def test_a_skipped_link_is_named_with_advice_that_works(caplog):
     Path("elsewhere/demand").write_text("1")
     sweep({}, seeds=1, overrides=overrides, out="linked")
     Path("elsewhere/demand").write_text("2")
-    with pytest.raises(vicinal.UserError, match="differs in its modules"):
-        sweep({}, seeds=1, overrides=overrides, out="linked")
+    with pytest.raises(vicinal.UserError, match="differs in its included files"):
+        sweep({}, seeds=1, overrides=overrides, out="linked", resume=True)
     assert caplog.text.count('add "extras/shared" to include') == 1
 
 

@@ -29,7 +29,7 @@ def train(config):
 @pytest.fixture
 def sweep(tmp_path):
     def sweep(protocol, values, **options):
-        options = {"lockstep": True, "out": tmp_path / "sweep"} | options
+        options = {"lockstep": True, "out": tmp_path / "sweep", "resume": True} | options
         return vicinal.sweep([("a", "b")], protocol, {"mechanism.rules.x": values}, **options)
 
     return sweep

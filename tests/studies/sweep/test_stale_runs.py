@@ -1,6 +1,6 @@
-"""Test that after a change, the `out` of a sweep is refused, and that without it a new sweep starts."""
+"""Test that a sweep of the user's code reuses rows only on request, and loses none."""
 
-import contextlib
+import json
 import os
 import signal
 import subprocess
@@ -8,14 +8,16 @@ import sys
 from pathlib import Path
 from unittest import mock
 
+import networkx as nx
+import numpy as np
 import pyarrow.parquet as pq
 import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
 from tests.studies.sweep.edited_study import after_rows
-from vicinal._studies.sweep.storing import identity
-from vicinal._studies.sweep.storing.spot_check import SpotCheck
+from vicinal._cli.entry_point import main
+from vicinal._studies.sweep.storing import reuse
 
 MODEL = """
 import os, pathlib, random, vicinal
@@ -29,7 +31,6 @@ SOURCES = {
     "named file": "int(pathlib.Path('load.txt').read_text())",
     "computed name": "int(pathlib.Path('daol'[::-1] + '.txt').read_text())",
     "environment": "int(os.environ['LOAD'])",
-    "version": "1",
 }
 
 
@@ -45,112 +46,157 @@ def sweep(module, **options):
 
 
 def read_folder(folder):
-    return {path.name: path.read_bytes() for path in Path(folder).iterdir()}
+    return {path.relative_to(folder): path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
 
 
-@pytest.mark.parametrize("options", [{}, {"metrics": lambda result: {}}], ids=["scenario", "script"])
+def interrupt_after(rows):
+    return after_rows(rows, mock.Mock(side_effect=KeyboardInterrupt))
+
+
 @pytest.mark.parametrize("source", SOURCES)
-def test_a_change_refuses_the_given_folder_and_otherwise_starts_a_new_sweep(
-    source, options, user_module, monkeypatch
-):
+def test_a_second_sweep_has_new_rows_and_moves_the_first_aside(source, user_module, monkeypatch, caplog):
     module = user_module(MODEL.format(value=SOURCES[source]))
-    first = sweep(module, out="study", **options)
-    sweep(module, **options)
-    assert sweep(module, out="study", **options) == first
-    (default,) = Path("runs").iterdir()
-    stored = read_folder("study"), read_folder(default)
-
+    sweep(module, out="study")
+    stored = read_folder("study")
     module.STEP = 2
     Path("load.txt").write_text("2")
     monkeypatch.setenv("LOAD", "2")
-    if source == "version":
-        monkeypatch.setattr(identity, "version", lambda package: "9.0.0")
-    with pytest.raises(vicinal.UserError, match=r"study: contains a sweep .*; choose another out"):
-        sweep(module, out="study", seeds=2, **options)
-    assert sweep(module, **options)[0]["mean"] == (1 if source == "version" else 2)
-    assert len(list(Path("runs").iterdir())) == 2
-    assert (read_folder("study"), read_folder(default)) == stored
+    for number in (1, 2):
+        assert sweep(module, out="study")[0]["mean"] == 2
+        assert caplog.text.count(f"has moved to {Path('study', f'earlier-{number}')};") == 1
+    assert read_folder("study/earlier-1") == stored
 
 
-def test_without_out_an_edit_shows_that_the_spot_check_would_miss(user_module):
-    value = "sum(range(500_000 * config.seed)) * 0 + int(pathlib.Path(f'load{config.seed}').read_text())"
-    module = user_module(MODEL.format(value=value))
-    Path("load0").write_text("1")
-    for load in (1, 7):
-        Path("load1").write_text(str(load))
-        assert [row["mean"] for row in sweep(module, seeds=2)] == [1, load]
-
-
-def test_a_new_sweep_says_how_to_continue_an_unfinished_one(user_module, capsys):
+def test_only_the_files_of_the_sweep_move(user_module):
     module = user_module(MODEL.format(value=1))
-    with after_rows(1, mock.Mock(side_effect=KeyboardInterrupt)), pytest.raises(KeyboardInterrupt):
-        sweep(module, seeds=2)
-    (folder,) = Path("runs").iterdir()
-    for advice in (f"which has 1 of 2 runs, pass out={str(folder)!r}\n", ""):  # not for a finished one
-        sweep(module, seeds=2)
-        assert capsys.readouterr().err.partition("the earlier one, ")[2] == advice
-    sweep(module, seeds=2, out=folder)
+    private = dict.fromkeys([0, 1], np.arange(5000.0))  # which a sweep saves as a file
+    sweep(module, out="study", private=private)
+    stored = read_folder("study")
+    assert any(path.suffix == ".npy" for path in stored)
+    for name in ("notes.txt", "summary.json", "curves.png", "arrays/mine.npy"):
+        Path("study", name).write_text("{}")
+    mine = read_folder("study").items() - stored.items()
+    sweep(module, out="study")
+    assert read_folder("study/earlier-1") == stored
+    assert mine <= read_folder("study").items()
+
+
+def test_the_command_moves_its_summary_too_and_says_how_to_resume(user_module, capsys):
+    module = user_module(MODEL.format(value=1))
+    scenario = f'topology.edges = [[0, 1]]\nrecord.plot = false\nmechanism.agent = "{module.__name__}:agent"'
+    Path("own.toml").write_text(scenario)
+    command = ["sweep", "own.toml", "--lockstep", "--jobs", "1", "--seeds", "0-1", "--out", "my study"]
+    assert main(command) == 0
+    with interrupt_after(1):
+        assert main(command) == 130
+    assert json.loads(Path("my study/earlier-1/summary.json").read_text())["runs"] == 2
+    assert not Path("my study/summary.json").exists()
+    assert "repeat the command with --out 'my study' --resume\n" in capsys.readouterr().err
+    assert main([*command, "--resume"]) == 0
     assert "1 of 2 runs are already done" in capsys.readouterr().err
 
 
-def test_of_bundled_code_the_new_sweep_is_the_one_that_goes_on(caplog):
-    def sweep_bundled():
-        return vicinal.sweep("star-9", lockstep=True, library="pyarrow").to_pylist()
-
-    first = sweep_bundled()
-    (log,) = Path("runs").glob("*/cells.jsonl")
-    log.write_text(log.read_text().replace('"rounds": ', '"rounds": 1'))
-    assert sweep_bundled() == sweep_bundled() != first  # equal times show reused rows
-    assert caplog.text.count("now differs in rounds") == caplog.text.count("a new sweep starts") == 1
-
-
-def test_rows_of_other_seeds_are_checked_before_new_ones_join_them(user_module, monkeypatch):
-    module = user_module(MODEL.format(value=SOURCES["environment"]))
-    sweep(module, out="study")
-    monkeypatch.setenv("LOAD", "2")
-    with pytest.raises(vicinal.UserError, match=r"run seed=0 now differs in mean.*unseeded numbers"):
-        sweep(module, out="study", seeds=[1])
+@pytest.mark.parametrize("step", ["os.replace", "shutil.move", "shutil.copystat"])
+def test_a_sweep_that_dies_while_it_moves_another_loses_no_row(step, user_module, monkeypatch):
+    module = user_module(MODEL.format(value=1))
+    first = sweep(module, out="study")
+    with monkeypatch.context() as patch:
+        patch.setattr(step, mock.Mock(side_effect=KeyboardInterrupt))
+        with pytest.raises(KeyboardInterrupt):
+            sweep(module, out="study")
+    assert sweep(module, out="study", resume=True) == first  # equal times show reused rows
 
 
-def test_the_spot_check_repeats_only_the_quickest_run_that_did_not_raise(user_module, capsys):
-    module = user_module(MODEL.format(value="print('seed', config.seed) or sum(range(WORK[config.seed]))"))
-    module.WORK = [5_000_000, None, 1]
-    assert [row["kept"] for row in sweep(module, out="study", seeds=3)] == [True, False, True]
+@pytest.mark.parametrize("option", ["resume", "again"])
+def test_an_unfinished_sweep_is_refused_with_two_ways_on(option, user_module, capsys):
+    module = user_module(MODEL.format(value=1))
+    with interrupt_after(1), pytest.raises(KeyboardInterrupt):
+        sweep(module, seeds=2, out="study", **{option: True})
+    stored = read_folder("study")
+    with pytest.raises(vicinal.UserError, match=r"1 of 2 runs; .* pass resume=True; .* choose another out="):
+        sweep(module, seeds=2, out="study")
+    assert read_folder("study") == stored
+    sweep(module, seeds=2, out="study", **{option: True})
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        ({"lockstep": False}, "mode"),
+        ({"overrides": {"record.every": 0}}, "overrides"),
+        ({"private": {0: 1, 1: 2}}, "scenario"),
+        ({"source": [(0, 1), (1, 2)]}, "scenario"),
+        ({"metrics": lambda result: {}}, "metrics"),
+        ({}, "cannot continue"),
+    ],
+)
+def test_a_plain_change_is_refused_with_advice_that_works(change, cause, user_module, monkeypatch):
+    agent = user_module(MODEL.format(value=1)).agent
+    call = {"source": [(0, 1)], "agent": agent, "lockstep": True, "library": "pyarrow", "out": "study"}
+    vicinal.sweep(**call)
+    stored = read_folder("study")
+    if not change:
+        monkeypatch.setattr(reuse, "version", lambda package: "9.0.0")
+    with pytest.raises(vicinal.UserError, match=f"study: contains a sweep .*{cause}"):
+        vicinal.sweep(**call | change, resume=True)
+    assert read_folder("study") == stored
+    vicinal.sweep(**call | change)
+    assert read_folder("study/earlier-1") == stored
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reuses"),
+    [
+        ({"source": nx.path_graph(2)}, True),
+        ({"source": {"pair": nx.path_graph(2)}}, True),
+        ({"source": nx.path_graph, "grid": {"n": [2]}}, True),
+        ({"source": lambda seed: nx.path_graph(2)}, False),
+        ({"source": nx.path_graph(2), "metrics": lambda result: {}}, False),
+    ],
+)
+def test_a_bundled_mechanism_resumes_unasked_unless_the_user_adds_code(arguments, reuses):
+    options = {"agent": "consensus", "private": {0: 1.0, 1: 2.0}, "lockstep": True, "library": "pyarrow"}
+    first, second = (vicinal.sweep(**arguments, **options, out="study") for _ in range(2))
+    assert (first == second) == reuses
+    assert Path("study/earlier-1").exists() != reuses
+
+
+def test_without_out_a_sweep_starts_anew_or_resumes_the_latest_of_its_call(user_module, capsys):
+    module = user_module(MODEL.format(value=1))
+    with interrupt_after(1), pytest.raises(KeyboardInterrupt):
+        sweep(module, seeds=2)
+    (folder,) = Path("runs").iterdir()
+    advice = f"which has 1 of 2 runs, pass out={str(folder)!r}, resume=True\n"
+    for expected in (advice, ""):  # not for a finished one
+        latest = sweep(module, seeds=2)
+        assert capsys.readouterr().err.partition("the earlier one, ")[2] == expected
+    assert sweep(module, seeds=2, resume=True) == latest
+    sweep(module, seeds=2, out=folder, resume=True)
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
+def test_a_resumed_sweep_repeats_no_run(user_module, capsys):
+    module = user_module(MODEL.format(value="print('computed') or int.from_bytes(os.urandom(6))"))
+    first = sweep(module, out="study")
     capsys.readouterr()
-    sweep(module, out="study", seeds=3)
-    assert capsys.readouterr().out == "seed 2\n" * 2  # once for each agent
+    assert sweep(module, out="study", resume=True) == first
+    assert capsys.readouterr().out == ""
 
 
-@pytest.mark.processes
-@pytest.mark.extended("starts workers")
-def test_a_sweep_with_several_jobs_is_checked_too(user_module, monkeypatch):
-    module = user_module(MODEL.format(value=SOURCES["environment"]))
-    options = {"out": "study", "seeds": 2, "jobs": 2}
-    assert sweep(module, **options) == sweep(module, **options)
+@pytest.mark.parametrize("resume", [False, True])
+def test_a_folder_with_only_errors_counts_as_empty(resume, user_module, monkeypatch):
+    module = user_module(MODEL.format(value="1 / int(os.environ['LOAD'])"))
+    monkeypatch.setenv("LOAD", "0")
+    with interrupt_after(2), pytest.raises(KeyboardInterrupt):
+        sweep(module, out="study", seeds=3)
+    errors = Path("study/cells.jsonl").read_text()
     monkeypatch.setenv("LOAD", "2")
-    with pytest.raises(vicinal.UserError, match="now differs in mean"):
-        sweep(module, **options)
-
-
-def test_runs_that_differ_every_time_are_reused(user_module):
-    module = user_module(MODEL.format(value="int.from_bytes(os.urandom(6))"))
-    assert sweep(module, out="study") == sweep(module, out="study", seeds=2)[:1]
-
-
-def test_a_file_that_the_runs_write_does_not_count_as_an_edit(user_module):
-    module = user_module(MODEL.format(value="pathlib.Path('load.txt').write_text(os.urandom(6).hex())"))
-    rows = [sweep(module, out="study", seeds=seeds) for seeds in (1, 2, 2)]
-    assert rows[0] == rows[1][:1]
-    assert rows[1] == rows[2]
-
-
-def test_runs_that_have_all_raised_are_repeated_after_an_edit(user_module):
-    module = user_module(MODEL.format(value="1 / STEP"))
-    module.STEP = 0
-    assert [row["kept"] for row in sweep(module, out="study", seeds=2)] == [False, False]
-    module.STEP = 2
-    sweep(module, out="study")
-    assert [row["mean"] for row in sweep(module, out="study", seeds=2)] == [0.5, 0.5]
+    sweep(module, out="study", resume=resume, rules={"other": 1})
+    rows = sweep(module, out="study", resume=True, rules={"other": 1}, seeds=2)
+    assert [row["mean"] for row in rows] == [0.5, 0.5]
+    assert Path("study/cells.jsonl").read_text().startswith(errors)
+    assert not Path("study/earlier-1").exists()
 
 
 KILLED = """
@@ -161,7 +207,8 @@ def agent(config):
         os.kill(os.getpid(), signal.SIGKILL)
     return config.random.random() / (config.rules["clip"] is not False)
 grid = {"rules.clip": [None, False, 0.5, "null"]}
-vicinal.sweep([(0, 1)], agent, grid, seeds=2, lockstep=True, library="pyarrow", out=os.environ["OUT"])
+vicinal.sweep([(0, 1)], agent, grid, seeds=2, lockstep=True, library="pyarrow", out=os.environ["OUT"],
+              resume=True)
 """
 
 
@@ -183,16 +230,3 @@ def test_a_sweep_that_is_killed_and_resumed_equals_one_that_ran_through():
     )
     assert resumed.equals(whole)
     assert whole["kept"].to_pylist() == [True] * 2 + [False] * 2 + [True] * 4
-
-
-@pytest.mark.parametrize(("flips", "is_stale"), [([1, 1, 1, 0], False), ([1] * 12, True)])
-def test_two_repeats_that_agree_by_chance_do_not_make_a_quick_run_stale(flips, is_stale):
-    def make_row(mean):
-        return {"error": None, "cpu_seconds": 0.01, "mean": float(mean)}
-
-    repeats = map(make_row, flips)
-    check = SpotCheck([lambda cell: next(repeats)] * 2)
-    cell = mock.Mock(_label="seed=0")
-    with pytest.raises(vicinal.UserError) if is_stale else contextlib.nullcontext():
-        check.require_same_result(Path("study"), {cell: make_row(0)}, [cell])
-    assert next(repeats, None) is None

@@ -406,9 +406,9 @@ def test_metrics_give_columns_from_the_result_and_from_what_they_name(jobs):
     study = partial(sweep, nx.star_graph, degree, {"n": [2, 4]}, seeds=[10, 20], out="study", jobs=jobs)
     columns = [(row["hub"], row["tree"], row["sum"], row["open"]) for row in study(metrics=metrics)]
     assert columns == [(2, 1, 12, None), (2, 1, 22, None), (4, 1, 14, None), (4, 1, 24, None)]
-    assert study(metrics=metrics)[0]["hub"] == 2
+    assert study(metrics=metrics, resume=True)[0]["hub"] == 2
     with pytest.raises(UserError, match="contains a sweep that differs"):
-        study(metrics=lambda result: {"hub": 0})
+        study(metrics=lambda result: {"hub": 0}, resume=True)
 
 
 def test_metrics_read_the_prices_of_a_mechanism_and_of_a_scenario():

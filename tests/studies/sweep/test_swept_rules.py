@@ -94,7 +94,7 @@ def test_a_misspelt_rule_is_named_with_the_right_one_and_changes_nothing(caplog)
 def test_a_rule_that_changes_nothing_is_named_again_when_its_rows_are_reused(caplog):
     for _ in range(2):
         caplog.clear()
-        sweep("unused", [1, 2], other={"mechanism.rules.step": [0.5, 1.0]}, out="out")
+        sweep("unused", [1, 2], other={"mechanism.rules.step": [0.5, 1.0]}, out="out", resume=True)
         (notice,) = list_notices(caplog)
         assert notice.startswith("mechanism.rules.unused changes nothing")
 

@@ -68,7 +68,9 @@ def draw_grids():
 def test_each_value_is_unchanged_at_the_agent_in_the_table_and_after_resuming(key, values, capsys, caplog):
     def sweep(values):
         rules = (lambda x: {"x": x}) if key == "x" else {"x": 1}
-        table = vicinal.sweep(PAIR, report_rule, {key: values}, rules=rules, lockstep=True, out="out")
+        table = vicinal.sweep(
+            PAIR, report_rule, {key: values}, rules=rules, lockstep=True, out="out", resume=True
+        )
         assert repr(table[key].tolist()) == repr(values)
         return table["cpu_seconds"].tolist()
 

@@ -1,10 +1,12 @@
-"""A digest of values and of the user's code, which is the same in the next process or notebook cell.
+"""A digest of a value and of the user's code in it, which is the same in the next process or notebook cell.
 
 A pickle will not do: it holds line numbers, file names and random ids, and lists a set in the order of the
 process. Nor will the digests of ``_shared_state``, which only sample large values and do not follow code.
 
-This digest misses what code fetches while it runs, such as an environment variable, a file whose name it
-computes, or the state and the version of a library.
+A function counts with its bytecode, which is its text without comments and layout, and with its defaults and
+closure. A module of the user's counts with its file. A global variable counts with the text of its
+assignments and not with their result, which may differ each time, as in ``START = time.time()``. Its value
+counts only if it has no assignment, or is a number or text that no call has computed.
 """
 
 import contextlib
@@ -12,29 +14,30 @@ import copy
 import copyreg
 import functools
 import hashlib
-import importlib
 import itertools
 import marshal
-import os
 import random
 import re
-import secrets
 import sys
 from collections import ChainMap
-from collections.abc import Callable, Iterator, MutableMapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping
 from dataclasses import dataclass, field
 from enum import Enum
+from numbers import Number
 from pathlib import Path, PurePath
-from types import CodeType, FunctionType, GetSetDescriptorType, MappingProxyType, ModuleType
-from typing import Any
+from types import CodeType, FunctionType, GetSetDescriptorType, MappingProxyType, MethodType, ModuleType
+from typing import Any, NamedTuple
 
 import networkx as nx
 import numpy as np
 
-from vicinal._caller.scripts.code_names import IMPORTS_BY_TEXT, list_globals_and_imports
+from vicinal._caller.scripts.assignments import Assignment, list_assigned_variables, list_assignments
+from vicinal._caller.scripts.code_names import list_globals_and_imports, list_possible_imports
 from vicinal.interface._lookup.importable import import_path_of
-from vicinal.node._shared_state.variables import read_cell
+from vicinal.node._shared_state.contents import list_parts
+from vicinal.node._shared_state.variables import CACHED_FUNCTION, read_cell
 from vicinal.node._user_code.classes import NAME_ATTRIBUTE
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_user_file, is_users_module, is_vicinal_file
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies._user_code.bundle import collect_user_files
@@ -50,73 +53,178 @@ _DERIVED_ATTRIBUTE = re.compile(
     r"_abc_impl|__(doc|module|weakref|slotnames|firstlineno|signature|annotat\w+|orig_bases|parameters)__"
     rf"|__pydantic_(?!fields__|decorators__)\w+|{NAME_ATTRIBUTE}"
 )
-_MAX_NAME_LENGTH = 500  # a longer text is taken for no name of a file
-_MAX_JOINED_FOLDERS = 3  # as in `os.path.join("data", "small", "a.csv")`; both are plain choices
-_LOOKUPS_BY_TEXT = ("globals", "eval", "exec")
-_MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
 _GLOBAL_GENERATORS = [getattr(draw, "__self__", draw) for draw in (random.random, np.random.rand)]
 
 
-@dataclass(frozen=True, slots=True)
+class _Variable(NamedTuple):
+    """A global, or as ``Class.name`` the attribute of a class."""
+
+    scope: Mapping[str, Any]
+    name: str
+    value: object
+
+
+@dataclass(slots=True)
 class Digest:
     """The digest of a value, and what was found in it.
 
     Attributes:
-        names: the global variables and attributes that the user's code in it mentions.
-        files: the names of the existing files that it names.
-        obstacle: why it cannot be compared, if so. ``text`` is then random.
+        text: the hash of the value, with the functions and classes that it holds.
+        reached: the hash of each variable, function and module of the user's that those reach, by its name.
+        names: the global variables and attributes that the user's code mentions.
+        texts: the strings and paths that were met.
+        modules: the names of the modules that the code holds or may import.
+        variables: the variables that it reads, by their names in ``reached``.
+        has_users_code: whether the value holds a function or class of the user's.
+        is_complete: False if some object, such as a lock, could count only by its type.
     """
 
-    text: str
-    names: frozenset[str] = frozenset()
-    files: frozenset[str] = frozenset()
-    obstacle: str | None = None
+    text: str = ""
+    reached: dict[str, str] = field(default_factory=dict)
+    names: set[str] = field(default_factory=set)
+    texts: set[str] = field(default_factory=set)
+    modules: set[str] = field(default_factory=set)
+    variables: dict[str, _Variable] = field(default_factory=dict, repr=False)
+    has_users_code: bool = False
+    is_complete: bool = True
+
+    def note_variables(self, scope: Mapping[str, Any], names: Iterable[str]) -> None:
+        """Note that the code reads these globals, apart from Python's own, such as ``__file__``."""
+        for name in names:
+            if name in scope and not name.startswith("__"):
+                self.variables.setdefault(_label_variable(scope, name), _Variable(scope, name, scope[name]))
+
+    def hash_current_values(self) -> str | None:
+        """Return the hash of what the variables hold now, or None if that does not tell all values apart."""
+        values = Digest()
+        text = _hash([variable.value for variable in self.variables.values()], values)
+        return text if self.is_complete and values.is_complete else None
 
 
-@dataclass(frozen=True, slots=True)
-class DigestRules:
-    """How all digests of one sweep are computed.
-
-    Attributes:
-        late_imports: for each module of the user's that the code imports while it runs, whether the values of
-            its variables count, or else its text. A digest adds those that it meets. Their values count if
-            they have been imported by then, since the code may never reach such an import.
-    """
-
-    late_imports: dict[str, bool] = field(default_factory=dict)
-
-    @property
-    def unimported(self) -> list[str]:
-        """The modules that count by their text."""
-        return sorted(name for name, is_imported in self.late_imports.items() if not is_imported)
+def digest_value(value: object) -> Digest:
+    """Digest a value, and the user's code that it holds or names as ``module:name``."""
+    digest = Digest()
+    digest.text = _hash(value, digest)
+    _follow_variables(digest)
+    if digest.has_users_code or digest.modules:
+        modules = collect_user_files(sorted(digest.modules), Path.cwd()).modules
+        settings = _list_script_settings(modules.keys())
+        digest.reached["what the script sets in modules"] = _hash_assignments(_get_script(), settings, digest)
+        _follow_variables(digest)
+        digest.reached |= collect_user_files(sorted(digest.modules), Path.cwd()).digests
+    return digest
 
 
-def digest_value(value: object, rules: DigestRules | None = None) -> Digest:
-    """Digest a value. The user's code in it counts with the values, modules and files that it names."""
-    walker = _Walker(rules or DigestRules())
+def _hash(value: object, digest: Digest) -> str:
+    walker = _Walker(digest)
     try:
         walker.add(value)
-        walker.add_modules()
-        files = walker.add_files()
-    except Exception as error:  # an object's own `__reduce__` may raise anything
-        walker.obstacles.append(str(error))
-    if walker.obstacles:
-        return Digest(secrets.token_hex(8), frozenset(walker.names), obstacle=walker.obstacles[0])
-    return Digest(walker.sha.hexdigest()[:16], frozenset(walker.names), files)
+    except RecursionError:  # what lies deeper does not count
+        digest.is_complete = False
+        return "too deep"
+    return walker.sha.hexdigest()[:16]
+
+
+def _get_script() -> Mapping[str, Any]:
+    return vars(sys.modules["__main__"])
+
+
+def _label_variable(scope: Mapping[str, Any], name: str) -> str:
+    return f"{scope.get('__name__')}.{name}".removeprefix("__main__.")
+
+
+def _follow_variables(digest: Digest) -> None:
+    """Add the variables that the code reads to ``digest.reached``, and those that they lead to."""
+    while True:
+        for module in sorted(filter(is_users_module, digest.modules)):
+            digest.note_variables(vars(sys.modules[module]), sorted(digest.names))
+        pending = [label for label in digest.variables if label not in digest.reached]
+        if not pending:
+            return
+        for label in pending:
+            _add_variable(label, digest)
+
+
+def _add_variable(label: str, digest: Digest) -> None:
+    scope, name, value = digest.variables[label]
+    assignments = list_assignments(name, scope)
+    if not assignments:  # then it may come from `from module import *`
+        stars = list_assignments("*", scope)
+        assignments = [x for x in stars if hasattr(sys.modules.get(str(x.module)), name)]
+    if not assignments or any(x.is_loop and x.target == name for x in assignments):
+        digest.reached[label] = _hash(value, digest)
+        return
+    digest.reached[label] = _hash_assignments(scope, assignments, digest)
+    is_plain = isinstance(value, Number | str | None) and not _is_computed(scope, assignments, set())
+    if is_plain and not _is_computed_by_script(scope, name):
+        digest.reached[label] += _hash(value, digest)
+    for code in _list_code(value):
+        holder = f"{getattr(code, '__qualname__', code.__name__)} in {label}"
+        # Several functions may have one name, and a set has no order.
+        hashes = {*digest.reached.get(holder, "").split(), _hash(code, digest)}
+        digest.reached[holder] = " ".join(sorted(hashes))
+
+
+def _hash_assignments(scope: Mapping[str, Any], assignments: list[Assignment], digest: Digest) -> str:
+    for assignment in assignments:
+        digest.note_variables(scope, sorted(assignment.reads))
+        digest.names |= assignment.attributes
+        if assignment.module is not None:
+            digest.modules.add(assignment.module)
+    return hashlib.sha256(repr([x.text for x in assignments]).encode()).hexdigest()[:16]
+
+
+def _is_computed(scope: Mapping[str, Any], assignments: list[Assignment], seen: set[str]) -> bool:
+    """Return whether a call or another module has a part in these assignments, or in what they read."""
+    if any(assignment.is_computed for assignment in assignments):
+        return True
+    names = {name for assignment in assignments for name in assignment.reads} - seen
+    seen |= names
+    return any(
+        type(scope.get(name)) is ModuleType or _is_computed(scope, list_assignments(name, scope), seen)
+        for name in names
+    )
+
+
+def _is_computed_by_script(scope: Mapping[str, Any], name: str) -> bool:
+    """Return whether the script computes a variable of a module, as in ``model.START = time.time()``."""
+    script = _get_script()
+    settings = [] if scope is script else _list_script_settings([str(scope.get("__name__"))])
+    return _is_computed(script, [x for x in settings if x.target.endswith(f".{name}")], set())
+
+
+def _list_script_settings(modules: Iterable[str]) -> list[Assignment]:
+    """Return the script's assignments to parts of these modules, such as ``settings.RATE = 2``."""
+    script = _get_script()
+    packages = {module.partition(".")[0] for module in modules}
+    settings = []
+    for name in list_assigned_variables(script) if packages else ():
+        assignments = list_assignments(name, script)
+        value = script.get(name)
+        homes = [value.__name__ if type(value) is ModuleType else name, *(x.module for x in assignments)]
+        if any(str(home).partition(".")[0] in packages for home in homes):
+            settings += [x for x in assignments if x.target != name]
+    return settings
+
+
+def _list_code(value: object) -> list[Any]:
+    """Return the user's functions, classes and modules in a value, and the classes of its objects."""
+    found: list[Any] = []
+    for part in list_parts(value, lambda cls: is_users_module(cls.__module__)):
+        code: Any = part.__func__ if type(part) is MethodType else part
+        if not issubclass(type(code), (FunctionType, CACHED_FUNCTION, type, ModuleType)):
+            code = type(code)
+        if is_users_module(code.__name__ if isinstance(code, ModuleType) else code.__module__):
+            found.append(code)
+    return list(dict.fromkeys(found))
 
 
 class _Walker:
-    """Feeds a hash with all that a value holds or mentions."""
+    """Feeds a hash with all that a value holds, and notes in a digest what its code mentions."""
 
-    def __init__(self, rules: DigestRules) -> None:
-        self._rules = rules
+    def __init__(self, digest: Digest) -> None:
+        self._digest = digest
         self.sha = hashlib.sha256()
-        self.names: set[str] = set()
-        self.obstacles: list[str] = []
-        self._modules: set[str] = set()  # those that the value holds, or that define its code
-        self._imports: set[str] = set()  # those that the code may import
-        self._texts: set[str] = set()
-        self._folders = {Path.cwd()}
         # By id, the number of each object so far. The entry also keeps that id from being used again.
         self._seen: MutableMapping[int, tuple[int, object]] = {}
         self._count = 0
@@ -141,85 +249,19 @@ class _Walker:
             self._seen[id(value)] = (self._count, value)
             self._add_object(value)
 
-    def add_modules(self) -> None:
-        """Add the files of the user's modules, and those of their variables which the code mentions."""
-        done: set[tuple[str, str]] = set()
-        scanned: set[str] = set()
-        while True:
-            if self.names & IMPORTS_BY_TEXT:
-                self._imports |= self._texts - {"__main__"}  # which is also the `__module__` of its objects
-            reachable = self._modules | self._imports
-            if "__main__" in reachable:
-                self.obstacles.append("it reaches the script as a module, and so may use anything in it")
-            bundle = collect_user_files(sorted(reachable), Path.cwd())
-            own = reachable & bundle.modules.keys()
-            by_text = {name for name in sorted(own - self._modules) if not self._counts_by_values(name)}
-            imported = (own - by_text) & sys.modules.keys()
-            mentioned = self.names | self._texts  # `getattr` takes a text
-            variables = {(name, x) for name in imported for x in mentioned & vars(sys.modules[name]).keys()}
-            # A package gains a variable when one of its modules is imported.
-            variables = {variable for variable in variables if ".".join(variable) not in by_text}
-            if variables <= done and by_text <= scanned:
-                self._write(sorted(bundle.digests.items()))
-                return
-            for module, name in sorted(variables - done):
-                self.add((module, name, vars(sys.modules[module])[name]))
-            for module in sorted(by_text - scanned):
-                self._add_unimported(bundle.modules[module])
-            done |= variables
-            scanned |= by_text
-
-    def _counts_by_values(self, module: str) -> bool:
-        """Return whether the values of a late import count. If so, import it, as an earlier call had."""
-        if not self._rules.late_imports.setdefault(module, module in sys.modules):
-            return False
-        with contextlib.suppress(Exception, SystemExit):  # a run that imports it reports the error
-            importlib.import_module(module)
-        return True
-
-    def _add_unimported(self, file: Path) -> None:
-        """Add the names, texts and imports in a module, without running it."""
-        try:
-            code = compile(file.read_bytes(), file, "exec", dont_inherit=True)
-        except SyntaxError, ValueError:
-            return  # a run that imports it reports the error
-        self._add_code(code)
-        self._imports.update(list_globals_and_imports(code)[1])
-        self._folders.add(file.absolute().parent)
-
-    def add_files(self) -> frozenset[str]:
-        """Add the files that texts name, and return their names.
-
-        A text may start from the working folder, the code's, or a folder that other texts name.
-        """
-        plain = {text for text in self._texts if os.path.basename(text) == text}
-        paths = [os.path.expanduser(text) for text in self._texts - plain]
-        found: set[str] = set()
-        folders = set(map(str, self._folders))
-        for _ in range(1 + _MAX_JOINED_FOLDERS):
-            named = {
-                os.path.normpath(os.path.join(folder, name))
-                for folder in folders
-                for name in (*paths, *plain.intersection(_list_folder(folder)))
-            }
-            folders = set(filter(os.path.isdir, named - found))
-            found |= named
-        # The script holds the call too, whose seeds may change.
-        script = os.path.realpath(getattr(sys.modules["__main__"], "__file__", None) or "")
-        files = [Path(x) for x in found if os.path.isfile(x) and os.path.realpath(x) != script]
-        self._write(sorted({(file.name, fingerprint_file(file)) for file in files}))
-        return frozenset(file.name for file in files)
-
     def _write(self, plain: Any) -> None:
         self.sha.update(marshal.dumps(plain, _MARSHAL_VERSION))
 
     def _add_text(self, text: str) -> None:
-        if ":" in text and is_users_module(text.partition(":")[0]):
-            with contextlib.suppress(ValueError):  # it only looks like `module:name`
+        module, colon, name = text.partition(":")
+        if text.startswith(SCRIPT_PREFIX):
+            with contextlib.suppress(ValueError):  # it only looks like such a name
                 self.add(import_object(text))  # a closure's name may be another in the next cell
                 return
-        if len(text) <= _MAX_NAME_LENGTH and "\0" not in text:
-            self._texts.add(text)
+        elif colon and name.isidentifier():
+            self._digest.modules.add(module)
+            self._digest.names.add(name)
+        self._digest.texts.add(text)
         self._write(text)
 
     def _add_items(self, label: str, items: Any) -> None:
@@ -258,18 +300,25 @@ class _Walker:
         elif issubclass(kind, nx.Graph):
             self._add_graph(value)
         elif issubclass(kind, ModuleType):
-            self._modules.add(value.__name__)
+            self._digest.modules.add(value.__name__)
             self._write(("module", value.__name__))
             if sys.modules.get(value.__name__) is not value:  # the script has made it, to hold values
                 self.add({name: x for name, x in vars(value).items() if not name.startswith("__")})
         elif kind is CodeType:
             self._add_code(value)
-        elif kind is FunctionType or issubclass(kind, type):
-            self._add_definition(value)
+        elif kind is FunctionType:
+            self._add_function(value)
+        elif issubclass(kind, type):
+            self._add_class(value)
         elif _is_sparse_matrix(value):
             self.add(_list_sparse_parts(value))
         else:
-            self.add(_take_apart(value))
+            try:
+                parts = _take_apart(value)
+            except Exception:  # an object's own `__reduce__` may raise anything
+                self._digest.is_complete = False
+                parts = (kind,)
+            self.add(parts)
 
     def _add_graph(self, graph: nx.Graph) -> None:
         """Add a graph without the views that networkx caches in it."""
@@ -285,36 +334,45 @@ class _Walker:
         self.add([dict(table) for table in tables] if any(tables) else None)
 
     def _add_code(self, code: CodeType) -> None:
-        self.names.update(code.co_names)
-        if "__main__" in code.co_consts and IMPORTS_BY_TEXT.intersection(code.co_names):
-            self._modules.add("__main__")
+        self._digest.names.update(code.co_names)
         self.add(tuple(getattr(code, part) for part in _CODE_PARTS))
 
-    def _add_definition(self, definition: Any) -> None:
-        """Add a function or class: a library's by its name, and any other by its content."""
+    def _add_name(self, definition: Any) -> bool:
+        """Add the name of a function or class, and return whether that is all, as for a library's."""
         module = str(definition.__module__)
         self._write((module, definition.__name__))
-        if is_users_module(module):
-            self._modules.update({module} - {"__main__"})
-        elif module == "builtins" or _is_importable(definition):
+        if not is_users_module(module):
+            return module == "builtins" or _is_in_module(definition)
+        self._digest.has_users_code = True
+        self._digest.modules.update({module} - {"__main__"})
+        return False
+
+    def _add_class(self, cls: type) -> None:
+        if self._add_name(cls):
             return
-        if isinstance(definition, type):
-            own = {name: x for name, x in vars(definition).items() if not _DERIVED_ATTRIBUTE.fullmatch(name)}
-            self.add((type(definition), definition.__bases__, own))
+        scope = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+        own = {name: x for name, x in vars(cls).items() if not _DERIVED_ATTRIBUTE.fullmatch(name)}
+        if _is_in_module(cls):  # its file has the rest
+            own = {name: x for name, x in own.items() if hasattr(type(x), "__get__") or callable(x)}
+        for name in list(own) if is_users_module(cls.__module__) else ():
+            variable = _Variable(scope, f"{cls.__qualname__}.{name}", own[name])
+            if _is_computed(scope, list_assignments(variable.name, scope), set()):
+                self._digest.variables.setdefault(_label_variable(scope, variable.name), variable)
+                del own[name]
+        self.add((type(cls), cls.__bases__, own))
+
+    def _add_function(self, function: FunctionType) -> None:
+        if self._add_name(function):
             return
-        code, variables = definition.__code__, definition.__globals__
-        cells = [*map(read_cell, definition.__closure__ or ())]
+        code, scope = function.__code__, function.__globals__
+        cells = [*map(read_cell, function.__closure__ or ())]
+        state = [function.__defaults__, function.__kwdefaults__, cells, vars(function)]
         body = code.co_name if is_vicinal_file(code.co_filename) else code  # the version covers vicinal's
-        self.add((body, definition.__defaults__, definition.__kwdefaults__, cells, vars(definition)))
-        if is_user_file(code.co_filename) or is_users_module(variables.get("__name__")):
-            self._folders.add(Path(variables.get("__file__") or code.co_filename).absolute().parent)
-            names, modules = list_globals_and_imports(code)
-            self._imports.update(modules)
-            lookups = [f"{name}()" for name in _LOOKUPS_BY_TEXT if name in names and name not in variables]
-            if {"sys", "modules"} <= set(code.co_names):
-                lookups.append("sys.modules")
-            self.obstacles += (f"{definition.__name__} uses {x}, and so may reach anything" for x in lookups)
-            self.add({name: variables[name] for name in names if name in variables})
+        self.add((body, _list_code(state) if _is_in_module(function) else state))
+        if is_user_file(code.co_filename) or is_users_module(scope.get("__name__")):
+            self._digest.has_users_code = True
+            self._digest.modules.update(set(list_possible_imports(code)) - {"__main__"})
+            self._digest.note_variables(scope, list_globals_and_imports(code)[0])
 
 
 def _take_apart(value: Any) -> tuple[object, ...]:
@@ -355,24 +413,9 @@ def _list_sparse_parts(matrix: Any) -> tuple[object, ...]:
     return type(matrix).__name__, tuple(map(int, rows.shape)), indices, rows.data
 
 
-def _list_folder(folder: str) -> list[str]:
+def _is_in_module(definition: object) -> bool:
+    """Return whether a function or class can be imported by its name, and is not the script's."""
     try:
-        return os.listdir(folder)
-    except OSError:
-        return []
-
-
-def _is_importable(definition: object) -> bool:
-    try:
-        import_path_of(definition)
+        return not import_path_of(definition).startswith(SCRIPT_PREFIX)
     except ValueError:
         return False
-    return True
-
-
-def fingerprint_file(path: Path) -> str:
-    """Return a text that changes with a file's content."""
-    status = path.stat()
-    if status.st_size > _MAX_HASHED_BYTES or not os.access(path, os.R_OK):
-        return f"{status.st_size} bytes at {status.st_mtime_ns}"
-    return hashlib.sha256(path.read_bytes()).hexdigest()

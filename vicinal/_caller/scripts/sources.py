@@ -104,7 +104,7 @@ class Place(NamedTuple):
 
 def change_indentation(text: str, old: str, new: str) -> str:
     """Return statements with another indentation. Strings of several lines keep their value."""
-    tree = _parse(f"if True:\n{text}" if old else f"\n{text}")  # the text begins in line 2
+    tree = parse_source(f"if True:\n{text}" if old else f"\n{text}")  # the text begins in line 2
     docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
     kept: set[int] = set()
     for node in ast.walk(tree):
@@ -178,7 +178,7 @@ def list_sources(scope: Mapping[str, Any]) -> list[str]:
 
 def list_nodes(source: str) -> Iterator[ast.AST]:
     """Yield every part of a file or cell."""
-    return ast.walk(_parse(source))
+    return ast.walk(parse_source(source))
 
 
 def _read_file(file: str) -> str:
@@ -187,7 +187,8 @@ def _read_file(file: str) -> str:
 
 
 @functools.lru_cache(1024)
-def _parse(source: str) -> ast.Module:
+def parse_source(source: str) -> ast.Module:
+    """Return the syntax tree of a file or cell, which is empty if the text is invalid."""
     try:
         with warnings.catch_warnings(action="ignore"):  # Python gave them when it ran this text
             return ast.parse(source)
@@ -197,7 +198,7 @@ def _parse(source: str) -> ast.Module:
 
 @functools.lru_cache(1024)
 def _index_statements(source: str) -> list[tuple[ast.AST, list[str]]]:
-    return [(node, _list_bound_names(node)) for node in _list_statements(_parse(source))]
+    return [(node, _list_bound_names(node)) for node in _list_statements(parse_source(source))]
 
 
 @functools.lru_cache(1024)

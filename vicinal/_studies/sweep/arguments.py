@@ -61,7 +61,7 @@ class SweepArguments:
     Attributes:
         scenario, settings, literal_texts: the source, overrides and literal texts of a ``SweepPlan``.
         axes: the grid, as ``key=value,value``.
-        can_resume: whether files hold all of the code and data, so that an edit would be noticed.
+        has_script_code: whether the scenario or the grid names code that no module holds.
         script_code: the functions without a module, whose names are valid only while they exist.
     """
 
@@ -69,7 +69,7 @@ class SweepArguments:
     settings: tuple[str, ...]
     literal_texts: frozenset[str]
     axes: Sequence[str]
-    can_resume: bool
+    has_script_code: bool
     script_code: Sequence[object]
 
 
@@ -265,7 +265,7 @@ def combine_agents(alternatives: Mapping[str | None, SweepArguments]) -> SweepAr
         scenario=replace(first.scenario, alternatives=scenarios),
         # Each scenario already has the settings that its own agent implies.
         settings=tuple(x for x in first.settings if all(x in other.settings for other in others)),
-        can_resume=all(x.can_resume for x in alternatives.values()),
+        has_script_code=any(x.has_script_code for x in alternatives.values()),
     )
 
 
@@ -296,7 +296,7 @@ def read_for_one_scenario(
         scenario = replace(scenario, code_folders=folders)
         has_script_code = has_script_code or '"__main__:' in scenario.text
     axes = [_format_axis(key, values) for key, values in grid.items()]
-    return SweepArguments(scenario, settings, literal_texts, axes, not has_script_code, named.script_code)
+    return SweepArguments(scenario, settings, literal_texts, axes, has_script_code, named.script_code)
 
 
 def _list_literal_texts(overrides: Overrides, grid: Mapping[str, Sequence[object]]) -> frozenset[str]:

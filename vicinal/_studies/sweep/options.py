@@ -61,7 +61,7 @@ FUNCTION_KEYS = (AGENT_KEY, "mechanism.agent", "mechanism.function")  # only sto
 GRAPH_KEY = "graph"  # the key of a grid that names graphs, and the parameter that gets one
 # The key of a row that lists the notices from loading its drawn graph. It is no column.
 GRAPH_NOTICES_KEY = "notices of the graph"
-INPUTS_KEY = "digest of the inputs"  # of a row whose sweep has ``RowDigests``. It is no column.
+INPUTS_KEY = "digest of the inputs"  # of a row whose graph or inputs are drawn. It is no column.
 # Lists the variables that had other values in the process of a row's run, if any. It is no column.
 DIFFERENCES_KEY = "variables that differ"
 TRUTH_VALUES_KEY = "own metrics that are truth values"  # lists their names in a row. It is no column.

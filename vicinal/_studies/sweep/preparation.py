@@ -1,11 +1,9 @@
-"""Validate a sweep and choose its directory, for the command line and for Python."""
+"""Validate a sweep, for the command line and for Python."""
 
 import itertools
 import math
-import secrets
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling, spell_option
@@ -14,18 +12,18 @@ from vicinal._caller.request import limits as _limits
 from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
 from vicinal._studies.sweep.planning import grid as grids
 from vicinal._studies.sweep.prepared_sweep import PreparedSweep
-from vicinal._studies.sweep.problems.row_digests import RowDigests
 from vicinal._studies.sweep.progress import show_sweep_progress
 from vicinal._studies.sweep.running.cell import list_result_columns
-from vicinal._studies.sweep.storing.identity import name_default_folder, require_own_version
+from vicinal._studies.sweep.storing.identity import SweepIdentity
 from vicinal.errors import UserError
 from vicinal.topologies import LoadedScenario, ScenarioError
 from vicinal.topologies._files.snapshot import use_snapshot
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from vicinal._studies.sweep.problems.drawn_sweep import DrawnSweep
     from vicinal._studies.sweep.running.cell import SweepPlan
-    from vicinal._studies.sweep.storing.stored_digests import StoredDigests
 
 # These depend on the delays of the virtual network, which the seed sets in any scenario.
 _TIMING_METRICS = frozenset({"virtual_seconds", "seconds", "published", "retransmissions"})
@@ -39,10 +37,10 @@ def prepare_sweep(
     axes: Sequence[str] = (),
     drawn: DrawnSweep | None = None,
 ) -> PreparedSweep:
-    """Read a sweep's files, validate it and choose its output directory. ``axes`` are those against which its
-    curves will be drawn. Raise UserError if the sweep is invalid.
+    """Read a sweep's files and validate it. Raise UserError if it is invalid.
 
-    With ``drawn``, this validates the first graph only, and ``complete_sweep`` must follow.
+    ``axes`` are those against which its curves will be drawn. With ``drawn``, this validates the first graph
+    only, and ``complete_sweep`` must follow.
     """
     with use_snapshot() as inputs:
         return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
@@ -61,25 +59,21 @@ def choose_default_seeds(plan: SweepPlan, grid: grids.Grid, shown: Iterable[str]
         return seeds[:1] if grids.is_known_to_ignore_seeds(plan.source, plan.settings, grid, seeds) else seeds
 
 
-def complete_sweep(sweep: PreparedSweep, stored: StoredDigests, *, progress: bool | None) -> PreparedSweep:
-    """Draw the remaining graphs of a sweep from Python, and compute the digests of its rows."""
-    if sweep.plan.script_token is None:
+def complete_sweep(sweep: PreparedSweep, *, progress: bool | None) -> PreparedSweep:
+    """Draw the remaining graphs of a sweep from Python."""
+    if (drawn := sweep.drawn) is None:
         return sweep
-    cells, drawn = sweep.cells, sweep.drawn
-    if drawn is not None:
-        total = len(sweep.seeds) * math.prod(map(len, drawn.values.values()))
-        with (
-            reveal_interrupt() as is_interrupted,
-            show_sweep_progress(total, progress=progress, began=sweep.began, what="graphs") as advance,
-        ):
-            for _ in itertools.takewhile(lambda _: not is_interrupted(), drawn.draw_all()):
-                advance("")
-        cells = [*map(drawn.attach, cells)]
-    digests = RowDigests(sweep.plan, sweep.variants, cells, drawn, stored)
+    total = len(sweep.seeds) * math.prod(map(len, drawn.values.values()))
+    with (
+        reveal_interrupt() as is_interrupted,
+        show_sweep_progress(total, progress=progress, began=sweep.began, what="graphs") as advance,
+    ):
+        for _ in itertools.takewhile(lambda _: not is_interrupted(), drawn.draw_all()):
+            advance("")
     # With code that reads the seed, a few rows can be equal by chance.
-    reads_seed = digests.names & {"seed", "random"}
-    alike = drawn is not None and drawn.ignores_seeds and not reads_seed and not _scenario_has_chance(sweep)
-    return replace(sweep, cells=cells, digests=digests, alike=alike)
+    reads_seed = (sweep.identity.names | drawn.names) & {"seed", "random"}
+    alike = drawn.ignores_seeds and not reads_seed and not _scenario_has_chance(sweep)
+    return replace(sweep, cells=[*map(drawn.attach, sweep.cells)], alike=alike)
 
 
 def _scenario_has_chance(sweep: PreparedSweep) -> bool:
@@ -98,8 +92,6 @@ def _prepare_from_snapshot(
     axes: Sequence[str],
     drawn: DrawnSweep | None,
 ) -> PreparedSweep:
-    if out is not None:
-        require_own_version(out)
     cells = grids.list_cells(grid, seeds)
     function_keys = drawn.values if drawn else {}
     settable = {key: values for key, values in grid.items() if key not in function_keys}
@@ -115,26 +107,24 @@ def _prepare_from_snapshot(
             f"and trace one run with {one_run}"
         )
     loaded = variants[0]
-    if plan.script_token is None and any(variant._has_script_code for variant in variants):  # named as text
-        plan = replace(plan, script_token=secrets.token_hex())
+    if any(variant._has_script_code for variant in variants):  # named as text
+        plan = replace(plan, copies_script=True)
     if plan.curves:
         from vicinal._studies.sweep.running.curves import require_curves
 
         require_curves(variants, axes, lockstep=plan.lockstep)
-    folder = out or Path("runs", name_default_folder(plan, variants, grid, seeds))
     with _limits.enforce_limits_on_load(plan._execution):
         if plan.lockstep and loaded._has_async_agents:
             raise UserError(
                 f"{spell_option('lockstep', True)}: the async agents of {loaded.path} have no rounds; omit it"
             )
         # With the user's code, a few rows can be equal by chance.
-        may_differ = any(map(grids.may_read_seed, variants)) or plan.script_token is not None
+        may_differ = any(map(grids.may_read_seed, variants)) or plan.copies_script
         seeds_irrelevant = not (may_differ or grids.seeds_matter(plan.source, plan.settings, grid, seeds))
     if loaded.spec.notices is not None:
         plan = replace(plan, ignored_notices=loaded.spec.notices.ignore)
-    return PreparedSweep(
-        plan, grid, seeds, cells, folder, variants, seeds_irrelevant, drawn, is_out_given=out is not None
-    )
+    identity = SweepIdentity(plan, variants, grid, drawn)
+    return PreparedSweep(plan, grid, seeds, cells, out, variants, identity, seeds_irrelevant, drawn)
 
 
 def _require_free_columns(keys: Iterable[str], variants: Sequence[LoadedScenario]) -> None:

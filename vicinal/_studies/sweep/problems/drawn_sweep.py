@@ -4,11 +4,14 @@ The user's functions are called in this process and in a fixed order, so they ma
 and no worker needs them.
 """
 
+import hashlib
 import itertools
 import json
+import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
@@ -28,21 +31,22 @@ from vicinal._studies.sweep.planning.grid_values import label_value
 from vicinal._studies.sweep.planning.source import Draw, LoadedDraw
 from vicinal._studies.sweep.problems.draw import DrawnProblem, ProblemPickler
 from vicinal._studies.sweep.problems.problem_functions import describe_draw
-from vicinal._studies.sweep.problems.row_digests import read_overrides
 from vicinal.errors import UserError
 from vicinal.node.protocol.imports import import_object
+from vicinal.topologies._files.snapshot import InputSnapshot, use_snapshot
 from vicinal.topologies._python_api.agent_argument import CONDITION_ARGUMENTS
 from vicinal.topologies._python_api.function_arguments import is_function
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object
+from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
 if TYPE_CHECKING:
     from vicinal._studies.sweep.planning.grid import SweepCell
     from vicinal._studies.sweep.problems.problem_functions import ProblemFunctions
-    from vicinal._studies.sweep.storing.stored_digests import StoredDigests
     from vicinal.node._user_code.script_copy import ScriptCopy
 
 # The text of the value of each key that goes to functions, and the seed.
 _Place = tuple[tuple[str, ...], int]
+_MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
 
 
 class DrawnSweep:
@@ -53,6 +57,8 @@ class DrawnSweep:
         arguments: those of the first draw, which stands for the sweep where one scenario is needed.
         shared: the arguments that hold code or settings, apart from the agents, as at the first draw.
         agents: as in ``DrawnProblem``.
+        has_users_code: whether one of the functions is the user's.
+        names: the variables and attributes that the user's code in the draws mentions.
         uncopyable: the error for a drawn function that cannot reach other processes, if there is one.
     """
 
@@ -63,10 +69,9 @@ class DrawnSweep:
         grid: Mapping[str, Any],
         seeds: Sequence[int],
         stored_agents: Sequence[str],
-        stored: StoredDigests,
     ) -> None:
         functions.check_keys()
-        self._stored = stored
+        self.has_users_code = functions.have_users_code
         self._functions = functions
         self.values = {key: label_values(key, grid[key]) for key in functions.keys}
         self._grid = {key: values for key, values in grid.items() if key not in self.values}
@@ -75,15 +80,17 @@ class DrawnSweep:
             self.agents = list_agents(grid, NamedGrid(self._grid), stored_agents)
         self._problem = problem
         self._draws: dict[_Place, Draw] = {}
-        self._by_digest: dict[str, Draw] = {}
+        self._by_content: dict[object, Draw] = {}
+        self.names: set[str] = set()
         self.uncopyable: UserError | None = None
 
         self._remaining = self._call_functions(seeds)
         place, first, drawn = next(self._remaining)
         fixed = {name: value for name, value in problem.items() if drawn.get(name, value) is value}
         self.shared = {x: value for x, value in fixed.items() if x != "agent" and _is_shared(x, value)}
-        self.shared["overrides"] = read_overrides(problem["overrides"])
-        by_agent = {agent: first.load(agent) for agent in self.agents}
+        self.shared["overrides"] = _read_overrides(problem["overrides"])
+        with use_snapshot(InputSnapshot()) as files:
+            by_agent = {agent: first.load(agent) for agent in self.agents}
         self.arguments: SweepArguments = combine_agents({agent: x for agent, (x, _) in by_agent.items()})
         loaded = {agent: x for agent, (_, x) in by_agent.items()}
         # A name lasts only as long as its object. The sweep's own copy of the code covers these.
@@ -92,13 +99,13 @@ class DrawnSweep:
         pickler.pack((fixed, self.agents, self._grid))
         texts = [*self.arguments.axes, *self.arguments.settings, *(x.text for x, _ in loaded.values())]
         self._shared_names = pickler.code.keys() & find_script_names(texts)
-        self._draws[place] = self._keep(first, loaded)
+        self._draws[place] = self._keep(first, loaded, files)
 
     def draw_all(self) -> Iterator[Draw]:
         """Yield the first draw, and then make and yield each of the others."""
         yield from [*self._draws.values()]
         for place, problem, _ in self._remaining:
-            self._draws[place] = self._keep(problem, {})
+            self._draws[place] = self._keep(problem, {}, InputSnapshot())
             yield self._draws[place]
 
     def attach(self, cell: SweepCell) -> SweepCell:
@@ -144,31 +151,48 @@ class DrawnSweep:
                     drawn,
                 )
 
-    def _keep(self, drawn: DrawnProblem, loaded: dict[str | None, LoadedDraw]) -> Draw:
-        """Return a draw that later calls of the user's functions cannot change."""
+    def _keep(self, drawn: DrawnProblem, loaded: dict[str | None, LoadedDraw], files: InputSnapshot) -> Draw:
+        """Return a draw that later calls of the user's functions cannot change.
+
+        Args:
+            loaded, files: its scenarios, if they are loaded already, and the files that those have read.
+        """
         own = {x: value for x, value in drawn.problem.items() if x not in (*self.shared, "agent")}
         source = drawn.graph
-        if not (is_graph_object(source) or is_graph_file(source)):  # only its content tells what it names
-            loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
+        is_scenario = not (is_graph_object(source) or is_graph_file(source))
+        if is_scenario:  # only its content tells what it names
+            loaded = loaded or self._load(drawn, files)
             source = json.loads(next(iter(loaded.values()))[0].text) | {"notices": None}
-        inputs = source, sorted(own.items())
-        digest = digest_value((inputs, _list_settings(drawn.problem)), self._stored.rules)
+        digest = digest_value((source, sorted(own.items()), _list_settings(drawn.problem)))
+        self.names |= digest.names
         if is_function(expected := own.get("expected")) and not isinstance(expected, partial):
             self._kept.append(expected)  # so that each has its own name, which is part of the column `hash`
-        if digest.text in self._by_digest:
-            return self._by_digest[digest.text]
+        # A function may set a variable or write a file for each draw.
+        variables = digest.hash_current_values()
+        named_files = _fingerprint_named_files(digest.texts)
+        content = object() if variables is None else (digest.text, variables, *named_files)
+        if content in self._by_content:
+            return self._by_content[content]
         pickler = ProblemPickler()
         packed = None
-        if not (loaded or digest.files or digest.obstacle) and _survives_pickling(drawn.graph):
+        if not (loaded or named_files or variables is None) and _survives_pickling(drawn.graph):
             packed = pickler.pack(drawn)
         names = set(pickler.code)
         if packed is None:
-            loaded = loaded or {agent: drawn.load(agent)[1] for agent in self.agents}
+            loaded = loaded or self._load(drawn, files)
             names = find_script_names(scenario.text for scenario, _ in loaded.values())
             names.update(scenario.metrics for scenario, _ in loaded.values() if scenario.metrics)
-        draw = Draw(len(self._by_digest), digest.text, packed, loaded, self._copy_own_code(names))
-        self._by_digest[digest.text] = draw
+        # Other draws are loaded here only if they come first, and a digest must not depend on that.
+        data = sorted(files.data_digests.values()) if is_scenario or named_files else []
+        parts = [digest.text, sorted(digest.reached.items()), data]
+        text = hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]
+        draw = Draw(len(self._by_content), text, packed, loaded, self._copy_own_code(names))
+        self._by_content[content] = draw
         return draw
+
+    def _load(self, drawn: DrawnProblem, files: InputSnapshot) -> dict[str | None, LoadedDraw]:
+        with use_snapshot(files):
+            return {agent: drawn.load(agent)[1] for agent in self.agents}
 
     def _copy_own_code(self, names: set[str]) -> ScriptCopy | None:
         """Copy the code of these names, as far as the sweep's own copy lacks it."""
@@ -187,7 +211,29 @@ def _is_shared(argument: str, value: object) -> bool:
 
 def _list_settings(problem: Mapping[str, Any]) -> list[object]:
     """Return the overrides and the lists of conditions, which a function may change for each draw."""
-    return [read_overrides(problem["overrides"]), *map(problem.get, CONDITION_ARGUMENTS)]
+    return [_read_overrides(problem["overrides"]), *map(problem.get, CONDITION_ARGUMENTS)]
+
+
+def _read_overrides(overrides: Any) -> list[tuple[str, object]]:
+    """Return the keys and values of overrides, apart from those of ``[notices]``."""
+    if not isinstance(overrides, Mapping):
+        texts = [overrides] if isinstance(overrides, str) else overrides
+        pairs = [(key_of(text), parse_toml_value(text.partition("=")[2])) for text in texts]
+    else:
+        pairs = [(key_of(key), value) for key, value in overrides.items()]
+    return [(key, value) for key, value in pairs if key.partition(".")[0] != "notices"]
+
+
+def _fingerprint_named_files(texts: set[str]) -> list[object]:
+    """Return a value that changes with the content, for each file that one of these texts names."""
+    fingerprints: list[object] = []
+    for path in sorted(filter(os.path.isfile, map(os.path.expanduser, texts))):
+        status = os.stat(path)
+        if status.st_size > _MAX_HASHED_BYTES or not os.access(path, os.R_OK):
+            fingerprints.append((status.st_size, status.st_mtime_ns))
+        else:
+            fingerprints.append(hashlib.sha256(Path(path).read_bytes()).digest())
+    return fingerprints
 
 
 def _survives_pickling(source: object) -> bool:

@@ -84,6 +84,12 @@ class ProblemFunctions:
             for name in self._of_inputs
         )
 
+    @property
+    def have_users_code(self) -> bool:
+        """Whether one of the functions is the user's, and not a library's."""
+        functions = [*map(self._graphs.get, self._of_graphs), *map(self._problem.get, self._of_inputs)]
+        return "metrics" in self._of_inputs or digest_value(functions).has_users_code
+
     def check_keys(self) -> None:
         """Refuse a key that goes nowhere, and give notice of one that a function may miss."""
         names = [

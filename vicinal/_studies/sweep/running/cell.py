@@ -70,7 +70,6 @@ NOTICES_KEY = "notices of the run"
 # The key of a row that maps each notice of its run to its name or None. It is no column.
 NOTICE_NAMES_KEY = "names of the notices"
 ATTRIBUTES_KEY = "digest of the attributes"  # only in the row of a run whose agents have read some
-LABELS_KEY = "digest of the expected labels"  # only in the row of a function that expects several values
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +83,7 @@ class SweepPlan:
         gain: whether to search each run for the largest gain from a false input.
         curves: whether each row also holds its run's error curve.
         inputs: the files as they were when the sweep began, or None to read them for each run.
-        script_token: for a sweep with a script's code or drawn graphs, a random id. It makes the default
-            directory a new one.
+        copies_script: whether each run gets a copy of a script's code, as it does with drawn graphs.
         sent: whether each row also holds the totals of what a protocol function sent.
         literal_texts: the ``key=value`` of the overrides and the grid whose values were strings in Python.
             They identify the sweep without quotes, but stay text whatever they spell.
@@ -100,7 +98,7 @@ class SweepPlan:
     gain: bool = False
     curves: bool = False
     inputs: InputSnapshot | None = field(default=None, compare=False, repr=False)
-    script_token: str | None = None
+    copies_script: bool = False
     sent: bool = False
     literal_texts: frozenset[str] = frozenset()
     ignored_notices: tuple[str, ...] = ()
@@ -245,8 +243,6 @@ def _enter_verdict(row: MetricsRow, loaded: LoadedScenario, result: Result) -> N
 
 @contextmanager
 def _note_read_attributes(row: MetricsRow, loaded: LoadedScenario) -> Iterator[None]:
-    if loaded._runs_function and isinstance(loaded.spec.mechanism.expected, list | dict):
-        row[LABELS_KEY] = loaded._labels_digest
     before = READS.total()
     try:
         yield

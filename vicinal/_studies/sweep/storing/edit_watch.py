@@ -4,9 +4,6 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal._base.notice import Notice
-from vicinal._base.spelling import spell_option
-from vicinal._studies.sweep.storing.unlisted_files import fingerprint_unlisted_files, may_list_folders
 from vicinal.interface.errors import format_name_list
 from vicinal.topologies._files.snapshot import InputChanged, name_in_folder
 
@@ -14,9 +11,17 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal._studies.sweep.running.cell import MetricsRow
-    from vicinal._studies.sweep.storing.finished_cells import FinishedCells
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies._files.snapshot import InputSnapshot
+
+# Any other `walk` is more likely a random walk on the graph.
+_LISTING_CALL = re.compile(rb"\b([ir]?glob|iterdir|listdir|scandir|os\.walk)\(|\.walk\(\)|os import .*\bwalk")
+
+
+def _may_list_folders(loaded: LoadedScenario) -> bool:
+    """Return whether the user's modules have a call that would find a new file without knowing its name."""
+    files = loaded._bundle.contents
+    return any(_LISTING_CALL.search(code) for name, code in files.items() if name.endswith(".py"))
 
 
 def _mask_digits(path: Path) -> Path:
@@ -29,56 +34,33 @@ class EditWatch:
     An included file that is written during the first run is the code's output, and may change again. So may
     the files whose names differ from it only in digits, such as a checkpoint for each seed. Likewise, an
     included folder that gains a file then may gain more. Modules must never change.
-
-    The same rule finds the outputs among the files that the code only names. It may write others in later
-    runs, so a change to one of those does not stop the sweep.
     """
 
     def __init__(
         self,
         inputs: InputSnapshot,
         variants: Sequence[LoadedScenario],
-        finished: FinishedCells,
+        out: Path,
         warn: Callable[[str], None],
     ) -> None:
         self._inputs = inputs
         self._scenario_folder = variants[0].path.parent
-        self._variants = variants
-        self._finished = finished
-        self._out = finished.directory.resolve()
+        self._out = out.resolve()
         self._warn = warn
         self._has_run = False
         self._outputs: set[Path] = set()
         # Code that lists no folder is more likely to have written a new file than to read it.
-        self._fixed_folders = list(inputs.watched_folders) if any(map(may_list_folders, variants)) else []
+        self._fixed_folders = list(inputs.watched_folders) if any(map(_may_list_folders, variants)) else []
 
     def check_after_run(self, row: MetricsRow) -> None:
         """Raise ``InputChanged`` if the run with this row may have read an edited file."""
         if not self._has_run:
             self._exempt_outputs()
-            self.exempt_unlisted_outputs()
             self._has_run = row["hash"] is not None  # an invalid combination of values runs no agent
         self._inputs.require_unchanged(self._outputs)
         for folder in self._fixed_folders:
             if added := self._list_added_files(folder):
                 raise InputChanged(added[0])
-
-    def exempt_unlisted_outputs(self) -> None:
-        """Take the unlisted files that have changed so far for the output of the user's code."""
-        self._finished.note_outputs(self._list_edited_unlisted_files())
-
-    def warn_of_unlisted_files(self) -> None:
-        """Name the files outside ``include`` that the user's code may read, and that have changed."""
-        if edited := self._list_edited_unlisted_files():
-            text = (
-                f"{format_name_list(edited)} changed after the sweep in {self._finished.directory} began, so "
-                "it cannot be continued; if your code reads such a file, the earlier rows are stale: choose "
-                f"another {spell_option('out')}, and list it under include if it is in the scenario's folder"
-            )
-            self._warn(Notice("stored-runs", text))
-
-    def _list_edited_unlisted_files(self) -> list[str]:
-        return self._finished.list_edited_files(fingerprint_unlisted_files(self._variants, self._inputs))
 
     def warn_of_added_files(self) -> None:
         """Name the files that included folders have gained without stopping the sweep."""

@@ -2,7 +2,7 @@
 
 ``sweep.json`` describes the sweep. ``cells.jsonl`` has one line per finished cell, synced before the next
 result is awaited. An incomplete last line is discarded and its cell runs again. ``sweep.parquet`` is built
-from these lines and written atomically.
+from these lines and written atomically. A line without a row withdraws the earlier row of its cell.
 """
 
 import contextlib
@@ -10,26 +10,19 @@ import itertools
 import json
 import math
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+import shlex
+import shutil
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal._base.spelling import spell_option
-from vicinal._base.system.atomic_files import replace_atomically
+from vicinal._base.spelling import choose_spelling, spell_option
+from vicinal._base.system.atomic_files import replace_atomically, write_file_durably
 from vicinal._base.system.portability import lock_file
 from vicinal._results.record.measurements.arrow import to_arrow_file
 from vicinal._results.record.run_files.directory import advise_writable_out
 from vicinal._studies.sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
 from vicinal._studies.sweep.planning.grid import SweepCell
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
-from vicinal._studies.sweep.storing.identity import (
-    FORMAT,
-    StaleSweep,
-    list_changed,
-    list_edits,
-    list_other_settings,
-    merge_identities,
-    read_manifest,
-)
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
 from vicinal.node._arrays.array_file import NAME_PATTERN
@@ -40,11 +33,38 @@ if TYPE_CHECKING:
 
     from vicinal._studies.sweep.planning.grid import Grid
     from vicinal._studies.sweep.running.cell import MetricsRow
-    from vicinal._studies.sweep.storing.identity import SweepIdentity
 
+FORMAT = 4  # of a sweep's files. Those of every format can be read.
 # The key of the table's metadata for the number of lines that ``cells.jsonl`` had when it was written.
 LINES_KEY = b"vicinal.finished_lines"
 _PACKED_INFINITIES = (pack_input(math.inf), pack_input(-math.inf))  # JSON has no such numbers
+_SUMMARY_FILE = "summary.json"
+_FIGURES = ("sweep.png", "curves.png")  # which the command writes beside its summary
+
+
+def read_manifest(directory: Path | None) -> dict[str, Any]:
+    """Return the ``sweep.json`` that any version has written in a folder, or {} if there is none."""
+    if directory is None or not (path := directory / MANIFEST_FILE).is_file():
+        return {}
+    try:
+        stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
+        if stored["format"] not in range(1, FORMAT + 1):
+            raise UserError(f"{path}: format {stored['format']}; expected 1 to {FORMAT}: upgrade vicinal")
+        if missing := {"version", "identity" if stored["format"] == FORMAT else "scenario"} - stored.keys():
+            raise KeyError(min(missing))
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise UserError(
+            f"{path}: not a sweep manifest ({error}); choose another {spell_option('out')}"
+        ) from None
+    return stored
+
+
+def spell_resuming(directory: Path) -> str:
+    """Return the arguments with which a repeated call continues the sweep in a folder."""
+    return choose_spelling(
+        command=shlex.join(["--out", str(directory), "--resume"]),
+        python=f"out={str(directory)!r}, resume=True",
+    )
 
 
 def read_finished_cells(directory: Path) -> dict[SweepCell, MetricsRow]:
@@ -56,7 +76,7 @@ def read_finished_cells(directory: Path) -> dict[SweepCell, MetricsRow]:
 
 
 def count_finished_lines(directory: Path) -> int:
-    """Return the number of complete lines in ``cells.jsonl``. Each finished run adds one."""
+    """Return the number of complete lines in ``cells.jsonl``. Each change of a row adds one."""
     with (directory / CELLS_FILE).open("rb") as lines:
         return sum(line.endswith(b"\n") for line in lines)
 
@@ -65,7 +85,8 @@ def parse_finished_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Sweep
     """Parse ``cells.jsonl``, the log of a sweep's finished runs. Return each run's result row, and the total
     length in bytes of the completely written lines.
     """
-    done, length = {}, 0
+    done: dict[SweepCell, MetricsRow] = {}
+    length = 0
     for number, line in enumerate(lines, 1):
         if not line.endswith(b"\n"):
             break  # the process was killed while writing this line
@@ -75,7 +96,9 @@ def parse_finished_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Sweep
             # In format 1, a swept section `a` overwrote a swept key `a.b` that was listed before it, so
             # such a row is not of the values that it names.
             pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
-            if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
+            if entry["row"] is None:
+                done.pop(cell, None)
+            elif "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
                 done[cell] = _read_row(entry["row"])
         except (ValueError, KeyError, TypeError) as error:
             raise UserError(
@@ -84,6 +107,11 @@ def parse_finished_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Sweep
             ) from None
         length += len(line)
     return done, length
+
+
+def _format_line(cell: SweepCell, row: MetricsRow | None) -> bytes:
+    entry = {"format": FORMAT, "cell": [list(pair) for pair in cell.values], "seed": cell.seed, "row": row}
+    return json.dumps(entry, allow_nan=False).encode() + b"\n"
 
 
 def _read_row(stored: Mapping[str, Any]) -> MetricsRow:
@@ -103,7 +131,7 @@ def report_write_errors(directory: Path) -> Iterator[None]:
         reason = os.strerror(error.errno) if error.errno else error
         raise UserError(
             f"{directory}: cannot be written ({reason}); once it can, repeat the sweep with its folder as "
-            f"{spell_option('out')}"
+            f"{spell_option('out')} and {spell_option('resume', True)}"
         ) from None
 
 
@@ -114,39 +142,32 @@ def _is_left_by_failed_start(path: Path) -> bool:
     return path.name in (f".{CELLS_FILE}.lock", f".{MANIFEST_FILE}.tmp")
 
 
-class FinishedCells:
-    """The stored progress of a sweep. As a context manager, it locks the directory.
+def _list_derived_files(directory: Path) -> list[Path]:
+    """Return the files that a sweep has written besides ``sweep.json`` and ``cells.jsonl``."""
+    names = [RESULT_FILE]
+    with contextlib.suppress(OSError, ValueError, TypeError):  # there is no summary, or it is the user's
+        if {"scenario", "result", "summary"} <= set(json.loads((directory / _SUMMARY_FILE).read_bytes())):
+            names += [_SUMMARY_FILE, *_FIGURES]
+    inner = (file.relative_to(directory).as_posix() for file in directory.glob("*/*.npy"))
+    names += filter(NAME_PATTERN.fullmatch, inner)
+    return [directory / name for name in names if (directory / name).is_file()]
 
-    Args:
-        directory: the sweep's directory, created if necessary.
-        identity: the result of ``identify_sweep``.
-        grid, seeds: the current request, which ``sweep.json`` notes for the readers of an unfinished sweep.
-        equivalent_data: the data files whose edits do not keep the sweep from resuming.
-        require_fresh: a further check of the stored rows, which is made before anything is written.
+
+class FinishedCells:
+    """The stored progress of a sweep. As a context manager, it creates and locks the directory.
+
     Attributes:
+        manifest: the content of ``sweep.json``, if there is one.
         lock_error: the reason why the directory is not locked, if its file system has no locks.
     Raises:
-        StaleSweep: if the directory holds another sweep, or stale runs of this one.
         UserError: if the directory has unrelated contents or another sweep is using it.
     """
 
-    def __init__(
-        self,
-        directory: Path,
-        identity: SweepIdentity,
-        grid: Grid,
-        seeds: Sequence[int],
-        equivalent_data: Sequence[str] = (),
-        require_fresh: Callable[[Mapping[SweepCell, MetricsRow]], None] = lambda rows: None,
-    ) -> None:
+    def __init__(self, directory: Path) -> None:
         self.directory = directory
+        self.manifest: dict[str, Any] = {}
         self.done: dict[SweepCell, MetricsRow] = {}
         self.lock_error: str | None = None
-        self._identity = identity.copy()
-        self._grid = grid
-        self._seeds = seeds
-        self._equivalent_data = equivalent_data
-        self._require_fresh = require_fresh
 
     def __enter__(self) -> FinishedCells:
         with contextlib.ExitStack() as stack:
@@ -161,18 +182,13 @@ class FinishedCells:
                 self._remove_if_empty()
 
     def _remove_if_empty(self) -> None:
-        """Delete a closed sweep that has no row, so that it does not stand in the way of a corrected call."""
-        if (self.directory / CELLS_FILE).stat().st_size > 0:
-            return
-        for name in (MANIFEST_FILE, CELLS_FILE, f".{CELLS_FILE}.lock"):
-            (self.directory / name).unlink(missing_ok=True)
-        for file in self.directory.glob("*/*"):
-            if NAME_PATTERN.fullmatch(file.relative_to(self.directory).as_posix()):
-                file.unlink()
-                with contextlib.suppress(OSError):  # it has further files
-                    file.parent.rmdir()
-        with contextlib.suppress(OSError):  # the user's code has written into it
-            self.directory.rmdir()
+        """Delete the folder of a closed sweep, unless it has a row or anything else."""
+        log = self.directory / CELLS_FILE
+        own = {log, self.directory / MANIFEST_FILE, self.directory / f".{CELLS_FILE}.lock"}
+        own.update(_list_derived_files(self.directory))
+        own.update([file.parent for file in own])
+        if log.stat().st_size == 0 and own.issuperset(self.directory.rglob("*")):
+            shutil.rmtree(self.directory, ignore_errors=True)  # it may be the working folder
 
     def _open(self, stack: contextlib.ExitStack) -> None:
         directory = self.directory
@@ -198,63 +214,57 @@ class FinishedCells:
         except OSError as error:
             self.lock_error = error.strerror or str(error)
         self._file.seek(0)
-        self.done, length = parse_finished_cells(self._file, directory / CELLS_FILE)
-        if stored := read_manifest(directory):
-            self._continue_sweep(stored)
-        self._require_fresh(self.done)
-        self._file.truncate(length if self.done else 0)
-        self._write_manifest()
+        self.done, self._length = parse_finished_cells(self._file, directory / CELLS_FILE)
+        self.manifest = read_manifest(directory)
 
-    def _continue_sweep(self, stored: Mapping[str, Any]) -> None:
-        """Take over a stored sweep. If all its runs have raised an error, an edit may have mended them."""
-        data = {name: x for name, x in stored.get("data", {}).items() if name not in self._equivalent_data}
-        edits = list_edits({**stored, "data": data}, self._identity, self._grid)
-        settings = list_other_settings(stored, self._identity)
-        if settings or (edits and any(row["error"] is None for row in self.done.values())):
-            raise StaleSweep(self.directory, f"that differs in its {' and '.join([*settings, *edits])}")
-        if edits:
-            self.done = {}
-        else:
-            self._identity = merge_identities(stored, self._identity, self._grid)
+    def move_aside(self) -> Path:
+        """Move the sweep's own files to a new folder within its directory, and return that folder.
 
-    def _write_manifest(self) -> None:
-        manifest = {**self._identity, "grid": self._grid, "seeds": list(self._seeds)}
+        The rows leave last, so a kill at any moment loses none.
+        """
+        folders = (self.directory / f"earlier-{number}" for number in itertools.count(1))
+        aside = next(folder for folder in folders if not os.path.lexists(folder))
+        with report_write_errors(self.directory):
+            aside.mkdir()
+            for name in (MANIFEST_FILE, CELLS_FILE):  # the log is copied because it holds the lock
+                write_file_durably(aside / name, (self.directory / name).read_bytes())
+                shutil.copystat(self.directory / name, aside / name)
+            for file in _list_derived_files(self.directory):
+                target = aside / file.relative_to(self.directory)
+                target.parent.mkdir(exist_ok=True)
+                shutil.move(file, target)
+            self._file.truncate(0)
+            os.fsync(self._file.fileno())
+        self.done = {}
+        self._length = 0
+        return aside
+
+    def begin(self, manifest: Mapping[str, Any], outdated: Sequence[SweepCell]) -> None:
+        """Withdraw the rows of some cells, and write ``sweep.json``. This must precede ``add``."""
+        with report_write_errors(self.directory):
+            self._file.truncate(self._length)
+        if outdated:
+            self._append(b"".join(_format_line(cell, None) for cell in outdated))
+        for cell in outdated:
+            del self.done[cell]
+        self.manifest = {"format": FORMAT, **manifest}
         with (
             report_write_errors(self.directory),
             replace_atomically(self.directory / MANIFEST_FILE) as temporary,
         ):
-            temporary.write_bytes(json.dumps(manifest, indent=2).encode() + b"\n")
-
-    def list_edited_files(self, fingerprints: Mapping[str, str]) -> list[str]:
-        """Return the unlisted files that had other fingerprints when the sweep began, apart from outputs."""
-        edited = list_changed(self._identity["unlisted"], fingerprints)
-        return [name for name in edited if name not in self._identity.get("outputs", ())]
-
-    def note_outputs(self, names: Iterable[str]) -> None:
-        """Store that the runs write these unlisted files, so that a later call does not compare them."""
-        if new := set(names).difference(known := self._identity.get("outputs", ())):
-            self._identity["outputs"] = sorted({*known, *new})
-            self._write_manifest()
-
-    def note_variables_left(self, digests: Mapping[str, list[str]]) -> None:
-        """Store what the runs have left in the variables, so that a later call takes it for no edit."""
-        if changed := list_changed(self._identity["variables"], digests):
-            self._identity["variables_left"] = {label: digests[label] for label in changed}
-            self._write_manifest()
+            temporary.write_bytes(json.dumps(self.manifest, indent=2).encode() + b"\n")
 
     def add(self, cell: SweepCell, row: MetricsRow) -> None:
         """Append a finished run's parameters and result to ``cells.jsonl``, and sync the file to disk."""
-        entry = {
-            "format": FORMAT,
-            "cell": [list(pair) for pair in cell.values],
-            "seed": cell.seed,
-            "row": {name: pack_input(x) if isinstance(x, float) else x for name, x in row.items()},
-        }
+        packed = {name: pack_input(x) if isinstance(x, float) else x for name, x in row.items()}
+        self._append(_format_line(cell, packed))
+        self.done[cell] = row
+
+    def _append(self, lines: bytes) -> None:
         with report_write_errors(self.directory):
-            self._file.write(json.dumps(entry, allow_nan=False).encode() + b"\n")
+            self._file.write(lines)
             self._file.flush()
             os.fsync(self._file.fileno())
-        self.done[cell] = row
 
     def rows(
         self, cells: Sequence[SweepCell], grid: Grid, arrays: Mapping[str, Any] | None = None

@@ -1,217 +1,186 @@
-"""What identifies a sweep, as ``sweep.json`` holds it, and how a later call differs from it."""
+"""What a sweep is, and the one comparison that tells whether a stored row is of the same sweep.
+
+A sweep is its mode, its scenario with the graph and inputs, and the user's code. The grid and the seeds only
+select its runs, and may change. ``sweep.json`` holds a hash of each part, and a row that of its drawn inputs.
+"""
 
 import hashlib
 import json
+import re
 import tomllib
-from collections.abc import Mapping, Sequence
-from importlib.metadata import version
-from typing import TYPE_CHECKING, Any, NotRequired, TypedDict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
-from vicinal._base.spelling import spell_option
-from vicinal._caller.user_code.user_state import digest_agent_variables, list_scenario_agent_code
-from vicinal._functions.answer_forms import without_labels
-from vicinal._studies.sweep.options import FUNCTION_KEYS, MANIFEST_FILE
+from vicinal._caller.scripts.code_digest import digest_value
+from vicinal._caller.scripts.copying import list_needed_classes
+from vicinal._studies.sweep.options import AGENT_KEY, INPUTS_KEY
 from vicinal._studies.sweep.planning.source import InlineScenario
-from vicinal._studies.sweep.storing.unlisted_files import fingerprint_unlisted_files
+from vicinal._studies.sweep.running.cell import ATTRIBUTES_KEY, load_cell
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
-from vicinal.topologies._sections.overrides import key_of
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
-    from vicinal._studies.sweep.planning.grid import Grid
-    from vicinal._studies.sweep.running.cell import SweepPlan
+    from vicinal._studies.sweep.planning.grid import Grid, SweepCell
+    from vicinal._studies.sweep.problems.drawn_sweep import DrawnSweep
+    from vicinal._studies.sweep.running.cell import MetricsRow, SweepPlan
     from vicinal.topologies import LoadedScenario
 
-FORMAT = 3  # of a sweep's files. Those of every format can be read.
-# In ``sweep.json``, this stands for what each row has a digest of instead.
-BY_ROW = "by row"
-_SETTINGS = ("scenario", "overrides", "mode")
-_FUNCTION_KEYS = {"mechanism", *FUNCTION_KEYS}  # the keys by which a grid can vary the function
+# The runs that a part concerns, which are all or those with a ``key=value`` -> the part's name -> its hash.
+# A name is a kind, such as ``scenario``, or a kind with a detail, such as ``code: STEP``.
+type Parts = Mapping[str, Mapping[str, str]]
+
+_ALL_RUNS = "all runs"
+_DATA = "data"
+_DRAWN = "graph, inputs or metrics"
+_QUOTED_CODE_NAME = re.compile(r'"[^":\\]+:(?:[^"\\]|\\.)+"')  # `module:name` in JSON
+_CLOSURE_NUMBER = re.compile(r'("__main__:[^"]+?)__\d+"')  # it may be another in the next cell of a notebook
 
 
-class StaleSweep(UserError):
-    """A folder holds runs that the current call would not give.
-
-    Attributes:
-        finding: what the folder holds, without advice.
-    """
-
-    def __init__(self, directory: Path, description: str, advice: str = "") -> None:
-        self.finding = f"{directory}: contains a sweep {description}"
-        super().__init__(f"{self.finding}; choose another {spell_option('out')}{advice}")
-
-
-class SweepIdentity(TypedDict):
-    """What a later call must share with a sweep to continue it. The grid and the seeds may change.
+class SweepIdentity:
+    """The parts of a requested sweep. Create it before the first run, which may change the code's variables.
 
     Attributes:
-        version: that of vicinal.
-        modules: the hashes of the user's modules and included files.
-        grid_modules: those of further modules, which only some values of the grid use.
-        data: the hashes of the graphs, tables and other data files that vicinal has read.
-        unlisted: the result of ``fingerprint_unlisted_files`` when the sweep first met each file.
-        outputs: the names of those of them that the runs write.
-        variables: the digests of each variable that the agents' code mentions, when the sweep first met it.
-        variables_left: the digests of those that the runs of the latest call have changed, as a cache.
-        late_imports: as in ``DigestRules``.
+        runs_users_code: whether the sweep runs any code besides that of vicinal and of libraries of graphs.
+        names: the variables and attributes that the user's code mentions.
     """
 
-    format: int
-    version: str
-    scenario: str
-    overrides: list[str]
-    mode: str
-    modules: Mapping[str, str]
-    grid_modules: Mapping[str, str]
-    data: Mapping[str, str]
-    unlisted: Mapping[str, str]
-    variables: Mapping[str, list[str]]
-    outputs: NotRequired[list[str]]
-    variables_left: NotRequired[Mapping[str, list[str]]]
-    late_imports: NotRequired[Mapping[str, bool]]
+    def __init__(
+        self, plan: SweepPlan, variants: Sequence[LoadedScenario], grid: Grid, drawn: DrawnSweep | None
+    ) -> None:
+        self._plan = plan
+        self._drawn = drawn
+        self.names: set[str] = set()
+        self.runs_users_code = not all(loaded._has_only_bundled_code for loaded in variants)
+        self.runs_users_code |= plan.copies_script if drawn is None else drawn.has_users_code
+        by_value = {
+            f"{key}={text}": self._describe_value(key, text) for key, texts in grid.items() for text in texts
+        }
+        self.parts: Parts = {
+            _ALL_RUNS: self._describe_all_runs(variants),
+            **{runs: parts for runs, parts in by_value.items() if parts},
+        }
+
+    def _describe_all_runs(self, variants: Sequence[LoadedScenario]) -> dict[str, str]:
+        plan = self._plan
+        assert plan.inputs is not None
+        first = variants[0]
+        overrides = [x for x in plan.overrides if key_of(x).partition(".")[0] != "notices"]
+        if self._drawn is not None:
+            parts = {"scenario": "drawn", **self._describe_code(sorted(self._drawn.shared.items()))}
+        elif isinstance(plan.source, InlineScenario) and plan.source.alternatives:
+            parts = {"scenario": "by agent", "overrides": _hash_settings(overrides)}
+        else:
+            parts = self._describe_scenario(first.text, overrides, runs_function=first._runs_function)
+            parts["overrides"] = _hash_settings(overrides)
+        classes = {cls.__qualname__: cls for loaded in variants for cls in list_needed_classes(loaded)}
+        for name, cls in classes.items():
+            parts |= self._describe_code(cls, f"code: class {name}")
+        files = {name: digest for loaded in variants for name, digest in loaded._bundle.digests.items()}
+        included = [name for name in first._bundle.digests if not name.endswith(".py")]
+        data = plan.inputs.name_data_digests(first.path.parent)
+        return {
+            "mode": "lockstep" if plan.lockstep else "virtual",
+            **parts,
+            "included files": _hash_settings(included),
+            **{f"{'code' if x.endswith('.py') else 'included files'}: {x}": files[x] for x in files},
+            **{f"{_DATA}: {name}": digest for name, digest in data.items()},
+        }
+
+    def _describe_value(self, key: str, text: str) -> dict[str, str]:
+        """Return the parts that only the runs with one value of the grid have. Its text is in their rows."""
+        source = self._plan.source
+        if key == AGENT_KEY and isinstance(source, InlineScenario) and source.alternatives:
+            if self._drawn is not None:
+                return self._describe_code(self._drawn.agents[text])
+            scenario = source.select(text)
+            return self._describe_scenario(
+                scenario.text, self._plan.overrides, runs_function=not scenario.runs_mechanism
+            )
+        names = _list_code_names(parse_toml_value(text)) if ":" in text else []
+        return self._describe_code(names) if names else {}
+
+    def _describe_scenario(
+        self, text: str, overrides: Sequence[str], *, runs_function: bool
+    ) -> dict[str, str]:
+        """Return the parts of a scenario's text. Its title and ``[notices]`` do not count."""
+        sections = (json.loads if text.lstrip().startswith("{") else tomllib.loads)(text)
+        sections = {name: section for name, section in sections.items() if name not in ("title", "notices")}
+        topology = sections.get("topology")
+        attributes = topology.pop("attributes", None) if isinstance(topology, dict) else None
+        values = [parse_toml_value(override.partition("=")[2]) for override in overrides]
+        return {
+            "scenario": _hash_settings(sections),
+            f"{_DATA}: the attributes of the graph": _hash_settings(attributes if runs_function else None),
+            **self._describe_code(_list_code_names([sections, values])),
+        }
+
+    def _describe_code(self, code: object, name: str = "code") -> dict[str, str]:
+        digest = digest_value(code)
+        self.names |= digest.names
+        return {name: digest.text, **{f"code: {label}": text for label, text in digest.reached.items()}}
+
+    def find_changes(
+        self, stored: Parts, rows: Mapping[SweepCell, MetricsRow], cells: Sequence[SweepCell]
+    ) -> Iterator[tuple[SweepCell, str]]:
+        """Yield each stored run that this sweep would not give, with what differs, as in ``code (STEP)``.
+
+        A part that only one side has is no change: another value of the grid may need a further file.
+
+        Args:
+            cells: the requested runs, whose draws are compared.
+        """
+        changed = {
+            runs: [name for name, digest in parts.items() if stored.get(runs, {}).get(name, digest) != digest]
+            for runs, parts in self.parts.items()
+        }
+        draws = {cell: cell.draw.digest for cell in cells if cell.draw}
+        for cell, row in rows.items():
+            concerned = [_ALL_RUNS, *(f"{key}={text}" for key, text in cell.values)]
+            names = [name for runs in concerned for name in changed.get(runs, ())]
+            if names and all(x.startswith(_DATA) for x in names) and self._has_same_scenario(cell, row):
+                names = []
+            if cell in draws and row.get(INPUTS_KEY) != draws[cell]:
+                names.append(f"{_DRAWN}: in the run {cell._label}")
+            if names:
+                yield cell, _format_changes(names)
+
+    def _has_same_scenario(self, cell: SweepCell, row: MetricsRow) -> bool:
+        """Return whether changed data still give a run the same scenario.
+
+        A file that is written again often has only a new time stamp, and a graph a layout that nobody reads.
+        """
+        try:
+            loaded = load_cell(self._plan, cell)
+        except ScenarioError, UserError:
+            return False
+        if ATTRIBUTES_KEY in row and row[ATTRIBUTES_KEY] != loaded._attributes_digest:
+            return False
+        return bool(row["hash"] == loaded.hash)
+
+    def merge_with(self, stored: Parts) -> Parts:
+        """Return the parts of a continued sweep, with those on which only earlier grids' rows depend."""
+        return {
+            runs: {**stored.get(runs, {}), **self.parts.get(runs, {})} for runs in {**stored, **self.parts}
+        }
 
 
-def identify_sweep(plan: SweepPlan, variants: Sequence[LoadedScenario]) -> SweepIdentity:
-    """Return the identity of the requested sweep. ``variants`` are as in ``PreparedSweep``."""
-    assert plan.inputs is not None
-    loaded = variants[0]
-    modules = loaded._bundle.digests
-    used = {name: digest for variant in variants for name, digest in variant._bundle.digests.items()}
-    sections = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
-    identity: SweepIdentity = {
-        "format": FORMAT,
-        "version": version("vicinal"),
-        "scenario": digest_sections(sections),
-        "overrides": [x for x in plan.overrides if key_of(x).partition(".")[0] != "notices"],
-        "mode": "lockstep" if plan.lockstep else "virtual",
-        "modules": modules,
-        "grid_modules": {name: digest for name, digest in used.items() if name not in modules},
-        "data": plan.inputs.name_data_digests(loaded.path.parent),
-        "unlisted": fingerprint_unlisted_files(variants, plan.inputs),
-        "variables": digest_variables(variants) if plan.script_token is None else {},
-    }
-    if plan.script_token is not None:
-        identity["modules"] = {**modules, "__main__": BY_ROW}
-        identity["overrides"] = []
-        if isinstance(plan.source, InlineScenario):
-            identity["scenario"] = BY_ROW
-    return identity
+def _hash_settings(settings: object) -> str:
+    text = _CLOSURE_NUMBER.sub(r'\1"', json.dumps(settings, default=str))
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def digest_sections(sections: Mapping[str, Any]) -> str:
-    """Return the hash of a parsed scenario. Its title and ``[notices]`` do not count."""
-    content = {name: section for name, section in sections.items() if name not in ("title", "notices")}
-    if "mechanism" in content:  # a row notes the labels
-        content["mechanism"] = without_labels(content["mechanism"])
-    if isinstance(topology := content.get("topology"), dict):  # a row notes the attributes, if it read any
-        content["topology"] = {key: x for key, x in topology.items() if key != "attributes"}
-    return hashlib.sha256(json.dumps(content, default=str).encode()).hexdigest()
+def _list_code_names(settings: Any) -> list[str]:
+    """Return the texts in some settings that have the form ``module:name``."""
+    names = _QUOTED_CODE_NAME.findall(json.dumps(settings, default=str))
+    return [json.loads(name) for name in names if not name.startswith('"vicinal:')]  # which is a tag
 
 
-def digest_variables(variants: Sequence[LoadedScenario]) -> dict[str, list[str]]:
-    """Return the digests of the variables that the agents' code mentions in any variant, by label."""
-    by_code = {tuple(list_scenario_agent_code(loaded)): loaded for loaded in variants}
-    digests: dict[str, list[str]] = {}
-    for code in sorted(by_code):
-        if (variables := digest_agent_variables(by_code[code])) is not None:
-            digests.update(variables.digests)
-    return digests
-
-
-def name_default_folder(
-    plan: SweepPlan, variants: Sequence[LoadedScenario], grid: Grid, seeds: Sequence[int]
-) -> str:
-    """Return the name of a sweep's folder if the user gives none. The same call gets the same name.
-
-    What the runs themselves may change, such as a variable, is no part of it.
-    """
-    identity = {**identify_sweep(plan, variants), "unlisted": None, "variables": None}
-    content = json.dumps([identity, plan.script_token, grid, list(seeds)], sort_keys=True)
-    return f"sweep-{variants[0].spec.name}-{hashlib.sha256(content.encode()).hexdigest()[:8]}"
-
-
-def read_manifest(directory: Path | None) -> dict[str, Any]:
-    """Return the ``sweep.json`` that any version has written in a folder, or {} if there is none."""
-    if directory is None or not (path := directory / MANIFEST_FILE).is_file():
-        return {}
-    try:
-        stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
-        if stored["format"] not in range(1, FORMAT + 1):
-            raise UserError(f"{path}: format {stored['format']}; expected 1 to {FORMAT}: upgrade vicinal")
-        if missing := {*_SETTINGS, "modules", "version"} - stored.keys():
-            raise KeyError(min(missing))
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        raise UserError(
-            f"{path}: not a sweep manifest ({error}); choose another {spell_option('out')}"
-        ) from None
-    return stored
-
-
-def require_own_version(directory: Path) -> None:
-    """Raise ``StaleSweep`` if another version of vicinal, whose results may differ, began a sweep there."""
-    stored, current = read_manifest(directory), version("vicinal")
-    if stored and (stored["version"], stored["format"]) != (current, FORMAT):
-        raise StaleSweep(
-            directory,
-            f"of vicinal {stored['version']}, which version {current} cannot continue",
-            f". To read its table, use `vicinal export {directory}`, `vicinal plot {directory}` or "
-            f"vicinal.plot_sweep({str(directory)!r})",
-        )
-
-
-def list_other_settings(stored: Mapping[str, Any], current: SweepIdentity) -> list[str]:
-    """Return the parts of the call in which a stored sweep differs."""
-    if ("__main__" in stored["modules"]) != ("__main__" in current["modules"]):
-        return ["kind: only one has drawn graphs or a script's code"]
-    return [key for key in _SETTINGS if stored[key] != current.get(key)]
-
-
-def list_edits(stored: Mapping[str, Any], current: SweepIdentity, grid: Grid) -> list[str]:
-    """Return the code, files and variables that have changed since a stored sweep met them."""
-    edits = ["modules"] if _has_other_modules(stored, current, grid) else []
-    files = list_changed(stored.get("data", {}), current["data"])
-    files += list_changed(stored.get("unlisted", {}), current["unlisted"])
-    if files := [name for name in files if name not in stored.get("outputs", ())]:
-        edits.append(f"data ({format_name_list(sorted(files))})")
-    left, variables = stored.get("variables_left", {}), current["variables"]
-    changed = list_changed(stored.get("variables", {}), variables)
-    if changed := [label for label in changed if variables[label] != left.get(label)]:
-        edits.append(f"variables ({format_name_list(changed)})")
-    return edits
-
-
-def list_changed(before: Mapping[str, object], now: Mapping[str, object]) -> list[str]:
-    """Return the names that have a digest both before and now, but not the same."""
-    return [name for name, digest in now.items() if before.get(name, digest) != digest]
-
-
-def _list_all_modules(identity: Mapping[str, Any]) -> dict[str, str]:
-    return {**identity.get("grid_modules", {}), **identity["modules"]}
-
-
-def _has_other_modules(stored: Mapping[str, Any], current: SweepIdentity, grid: Grid) -> bool:
-    if list_changed(_list_all_modules(stored), _list_all_modules(current)):
-        return True
-    unshared = stored["modules"].keys() ^ current["modules"].keys()
-    if _FUNCTION_KEYS & {*stored.get("grid", ()), *grid}:
-        # The grid may begin with another function than before, but needs the same included files.
-        return not all(name.endswith(".py") for name in unshared)
-    return bool(unshared)
-
-
-def merge_identities(stored: Mapping[str, Any], current: SweepIdentity, grid: Grid) -> SweepIdentity:
-    """Return the identity of a continued sweep. It keeps what only the rows of earlier grids depend on."""
-    modules = _list_all_modules(stored) | _list_all_modules(current)
-    # Unless a new value of the grid names it, a file that the stored runs did without is some output.
-    has_same_grid = stored.get("grid") == {key: list(values) for key, values in grid.items()}
-    return {
-        **current,
-        "grid_modules": {name: digest for name, digest in modules.items() if name not in current["modules"]},
-        "data": {**stored.get("data", {}), **current["data"]},
-        "unlisted": {**({} if has_same_grid else current["unlisted"]), **stored.get("unlisted", {})},
-        "outputs": stored.get("outputs", []),
-        "variables": {**current["variables"], **stored.get("variables", {})},
-        "variables_left": stored.get("variables_left", {}),
-    }
+def _format_changes(names: Sequence[str]) -> str:
+    """Return a text such as ``mode and code (STEP, model.py)``."""
+    details: dict[str, list[str]] = {}
+    for name in dict.fromkeys(names):
+        kind, _, detail = name.partition(": ")
+        details.setdefault(kind, []).extend([detail] if detail else [])
+    return " and ".join(f"{kind} ({format_name_list(x)})" if x else kind for kind, x in details.items())

@@ -22,7 +22,7 @@ from vicinal._studies.sweep.running.cell import (
     list_input_notices,
     list_labelled_notices,
 )
-from vicinal._studies.sweep.storing.finished_cells import count_finished_lines
+from vicinal._studies.sweep.storing.finished_cells import count_finished_lines, spell_resuming
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -79,10 +79,7 @@ def fail_rows_with_notices(finished: FinishedCells, loaded: LoadedScenario) -> N
 
 
 def announce_reused_rows(out: Path, reused: int, total: int, *, progress: bool | None) -> None:
-    """Say on standard error that rows are reused, unless ``progress`` or the log level asks for quiet.
-
-    No check finds every input of the user's code, so any reused row may be stale.
-    """
+    """Say on standard error that rows are reused, unless ``progress`` or the log level asks for quiet."""
     _announce(
         f"{out}: {reused} of {total} runs are already done and are reused; "
         f"to compute them again, delete this folder or choose another {spell_option('out')}",
@@ -95,7 +92,7 @@ def announce_unfinished_sweep(earlier: Path, total: int, *, progress: bool | Non
     if 0 < (done := count_finished_lines(earlier)) < total:
         _announce(
             f"a new sweep starts; to continue the earlier one, which has {done} of {total} runs, "
-            f"pass {spell_option('out', str(earlier))}",
+            f"pass {spell_resuming(earlier)}",
             progress=progress,
         )
 

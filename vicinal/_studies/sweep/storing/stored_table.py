@@ -10,8 +10,12 @@ from vicinal._caller.request.notices import log_notice
 from vicinal._results.record.measurements.arrow import nullable_column, open_with_checksums
 from vicinal._studies.sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
 from vicinal._studies.sweep.planning.grid import list_cells
-from vicinal._studies.sweep.storing.finished_cells import LINES_KEY, count_finished_lines, read_finished_cells
-from vicinal._studies.sweep.storing.identity import read_manifest
+from vicinal._studies.sweep.storing.finished_cells import (
+    LINES_KEY,
+    count_finished_lines,
+    read_finished_cells,
+    read_manifest,
+)
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
 
@@ -29,8 +33,8 @@ def read_stored_table(directory: Path) -> pa.Table:
         UserError: if there is no finished run.
     """
     problem = (
-        f"{directory}: no readable {RESULT_FILE}; repeat the sweep with this folder as `out` to finish or "
-        "rewrite it"
+        f"{directory}: no readable {RESULT_FILE}; repeat the sweep with this folder as `out` and with "
+        "`resume`, to finish or rewrite it"
     )
     table = None
     if (directory / RESULT_FILE).exists():

@@ -29,7 +29,6 @@ from vicinal._studies.sweep.running.cell import (
     ATTRIBUTES_KEY,
     CONVERGENCE_NOTICES_KEY,
     INCONCLUSIVE_KEY,
-    LABELS_KEY,
     METRICS,
     NOTICE_NAMES_KEY,
     NOTICES_KEY,
@@ -58,10 +57,10 @@ _NO_METRICS = (
     DIFFERENCES_KEY,
     TRUTH_VALUES_KEY,
     GRAPH_NOTICES_KEY,
-    LABELS_KEY,
     CONVERGENCE_NOTICES_KEY,
     NOTICES_KEY,
     NOTICE_NAMES_KEY,
+    "digest of the expected labels",  # up to version 0.21
     # Only the rows of versions up to 0.20 have these.
     "advisory notices",
     "digest of the changed variables",

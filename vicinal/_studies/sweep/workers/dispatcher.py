@@ -34,7 +34,7 @@ _LOST_WORKERS_ERROR = (
     f"this run lost its worker {MAX_LOST_WORKERS} times; use workers whose lifetime and memory suffice for a "
     "whole run, and repeat the sweep with "
 )
-_RESUME_ADVICE = "the finished runs are saved, so repeat the sweep to resume, with its folder as `out`"
+_RESUME_ADVICE = "the finished runs are saved, so repeat the sweep with its folder as `out`, and `resume`"
 
 
 class CellDispatcher:
