@@ -58,7 +58,7 @@ def list_rows(record):
 def record_virtually(scenario, folder, warn=print):
     output = recording.RunOutput(folder, lambda *progress: None, warn)
     run_async_agents_virtually(
-        scenario.parts("run"), scenario.spec.faults, MembershipLog(), output, nodes=scenario.nodes
+        scenario.parts("run"), scenario.spec.faults, MembershipLog(), output, graph=scenario._given_graph
     )
     return read_record(folder)
 
@@ -67,7 +67,9 @@ def sample_as_processes_do(scenario):
     """Give the buffer of a process every sample of each agent that is up, and the last one of any other."""
     configs = scenario.parts("run")
     world = SeededRun(
-        build_scenario_setup(configs, print, scenario.nodes), configs["a"].rules["seed"], scenario.spec.faults
+        build_scenario_setup(configs, print, scenario._given_graph),
+        configs["a"].rules["seed"],
+        scenario.spec.faults,
     )
     buffers = {i: TelemetryBuffer("run", i, 0, config.record_every) for i, config in configs.items()}
     ended = set()

@@ -75,7 +75,7 @@ def run(tmp_path, monkeypatch):
             left.membership,
             output,
             stopped=stopped,
-            nodes=scenario.nodes,
+            graph=scenario._given_graph,
         )
         return left
 

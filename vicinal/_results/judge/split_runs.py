@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from vicinal.interface._run_data.record import Record
     from vicinal.interface.checks import Check
     from vicinal.interface.mechanism import Mechanism
+    from vicinal.node._user_code.given_graph import GivenGraph
 
     Reports = Mapping[str, Mapping[str, Any]]
 
@@ -48,6 +49,10 @@ class _RestrictedScenario(LoadedScenario):
     @cached_property
     def _expected(self) -> ExpectedAnswer | None:
         return self.whole._expected
+
+    @property
+    def _given_graph(self) -> GivenGraph:
+        return self.whole._given_graph
 
     def contract(self) -> dict[str, object]:
         """Return the mechanism's public rules for this subset of agents.
