@@ -24,7 +24,8 @@ PENDING_ANSWER = 0
 def with_computed_answer(
     loaded: LoadedScenario, function: Callable[..., object], *, takes_graph: bool
 ) -> LoadedScenario:
-    """Return the scenario with the function's answer in place of ``PENDING_ANSWER``.
+    """Return the scenario with the function's answer in place of ``PENDING_ANSWER``. In this process, it
+    keeps the function too, for the case that agents depart.
 
     Raises:
         ScenarioError: if the function fails, or its answer cannot be expected of these agents.
@@ -37,11 +38,16 @@ def with_computed_answer(
         complete_function_inputs(data, loaded.nodes)
         stated = {key: getattr(section, key) for key in section.model_fields_set}
         section = type(section).model_validate(stated | data["mechanism"])
-    return replace(
+    loaded = replace(
         loaded,
         spec=loaded.spec.model_copy(update={"mechanism": section}),
         text=_write_answer(loaded, answer),
         array_files={**loaded.array_files, **array_files},
+    )
+    return (
+        loaded._with_expected(function=function, takes_graph=takes_graph)
+        if loaded._restarts_from_inputs
+        else loaded
     )
 
 

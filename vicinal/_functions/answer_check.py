@@ -23,9 +23,10 @@ from vicinal._functions.measurements import ESTIMATE
 from vicinal._functions.record_endings import count_own_rounds, describe_not_finite_endings
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._functions.start_check import START_DIFFERENCE, describe_passing_start, measure_passing_start
+from vicinal.errors import RunFailed
 from vicinal.interface._judging.coarse_answers import as_numbers
 from vicinal.interface.checks import Check, measured, shown, unchecked
-from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.interface.errors import Invalid, format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._user_code.typed_json import restore_types
@@ -54,7 +55,7 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
 
     They are defined in docs/reference/protocol-functions.md.
     """
-    expected = expected.fit_to(run.results)
+    expected = _find_final_answer(expected, run).fit_to(run.results)
     numbers = compare_return_values(expected, run.results)
     if without_curve := _list_agents_without_curve(expected, run):
         numbers["without_curve"] = without_curve
@@ -63,6 +64,8 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
     own_rounds = {} if run.free else count_own_rounds(run)
     comparison = EstimateComparison.of_result({**known, **numbers, RETURNED_AFTER: own_rounds})
     errors = None if comparison is None or run.record is None else comparison.measure(run.record)
+    if expected.departed and has_long_estimates(expected):
+        errors = None  # the recorder has compared the estimates with the first answer
     if errors is not None and not run.free and len({own_rounds[i] for i in errors.agents}) > 1:
         numbers[RETURNED_AFTER] = {i: own_rounds[i] for i in errors.agents}
     if numbers["error"] is None:
@@ -73,6 +76,16 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun, known: Mapping[s
     if errors is not None:
         numbers |= _measure_convergence(errors, expected, run, is_met=is_met)
     return numbers
+
+
+def _find_final_answer(expected: ExpectedAnswer, run: FinishedRun) -> ExpectedAnswer:
+    try:
+        return expected.for_members(run.components)
+    except Invalid as error:
+        raise RunFailed(
+            f"the agents finished, but there is no expected answer for those who stayed: {error}. Your "
+            "function gets only their inputs, or their part of the graph, so let it use what it gets"
+        ) from error
 
 
 def _describe_expected_values(expected: ExpectedAnswer, results: Results) -> dict[str, Any]:
@@ -141,8 +154,10 @@ def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[st
         "error": None,
         "tolerance": expected.tolerance,
         "error_scale": expected.scale,
-        "not_judged": [agent for agent in expected.targets if agent not in results],
+        "not_judged": sorted({*expected.targets, *expected.departed}.difference(results)),
     }
+    if expected.departed:
+        numbers["departed"] = sorted(expected.departed)
     if left_out := expected.left_out:
         numbers["left_out"] = left_out
     if has_long_estimates(expected):
@@ -218,6 +233,11 @@ def collect_convergence_notices(numbers: Mapping[str, Any]) -> dict[str, str]:
             f"expected is not just finite numbers at agent {format_name_list(agents)}, so only the return "
             "value is judged there; the error curve and its numbers cover only the other agents"
         )
+    if "departed" in numbers and FINAL_ERRORS in numbers:
+        notices["departed"] = (
+            "the recorded errors of the long estimates are from the answer for all agents, of which some "
+            "have departed; only the return value is judged"
+        )
     if proven := numbers.get("proven_rounds_to_tolerance"):
         notices["rounds"] = (
             "the agents record in different rounds, so "
@@ -247,7 +267,10 @@ def list_answer_checks(numbers: Mapping[str, Any]) -> Iterator[Check]:
         yield measured(EXPECTED_CHECK, numbers["error"], tolerance, reason, statement=statement)
     if left_out := numbers.get("left_out"):
         yield shown("agents left out", len(left_out), f"not compared: {format_name_list(left_out)}")
-    if absent := numbers["not_judged"]:
+    if departed := numbers.get("departed", ()):
+        reason = f"the expected answer is that without {format_name_list(departed)}"
+        yield shown("agents departed", len(departed), reason)
+    if absent := [agent for agent in numbers["not_judged"] if agent not in departed]:
         yield unchecked("agents without a result", f"not judged: {format_name_list(absent)}")
     if (count := numbers.get("rounds_to_tolerance")) is not None:
         which = "every recorded" if "proven_rounds_to_tolerance" in numbers else "every"

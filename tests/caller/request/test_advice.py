@@ -286,11 +286,11 @@ def average(config):
     return x
 
 
-def test_an_expected_answer_may_skip_a_departed_agent(read_terminal):
+def test_an_expected_answer_may_skip_a_departed_agent():
     leave = {"event": [{"kind": "leave", "at": 0.01, "agents": [2]}]}
     keywords = {**MEAN, "expected": average_of_the_first_two, "faults": leave, "virtual": True}
-    assert run(PATH, average, **keywords).passed
-    assert "not judged: 2" in read_terminal()
+    result = run(PATH, average, **keywords)
+    assert (result.passed, result.not_judged) == (True, [2])
 
 
 # The caller's language

@@ -74,15 +74,12 @@ def average(config):
 
 
 @pytest.mark.vicinal_unchecked
-@pytest.mark.parametrize(
-    ("expected", "fails"), [(lambda inputs: sum(inputs.values()) / 3, True), (3.0, False)], ids=["f", "3"]
-)
-def test_a_function_for_expected_gets_the_input_of_an_agent_that_left(expected, fails):
+def test_a_given_answer_does_not_judge_an_agent_that_left():
     overrides = {"faults.event": [LEAVE], "faults.delay": [0.01, 0.01]}
-    result = vicinal.run(GRAPH, average, private=LOADS, expected=expected, overrides=overrides, virtual=True)
+    result = vicinal.run(GRAPH, average, private=LOADS, expected=3.0, overrides=overrides, virtual=True)
     assert result.values == {"b": 3.0, "c": 3.0}
-    assert result.passed != fails
-    assert fails or any("not judged: a" in notice for notice in result.notices)
+    assert result.passed
+    assert any("not judged: a" in notice for notice in result.notices)
 
 
 async def learn(node):

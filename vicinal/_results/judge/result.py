@@ -92,7 +92,15 @@ FORBIDDEN_NOTICES = "forbidden_notices"
 # The keys under which ``result.json`` has these fields of ``Result`` if a mechanism's metric has their name.
 _DISPLACEABLE = {"notices": "run_notices", "presentation": "run_presentation"}
 # The numbers of a user's function that name one agent or list several.
-_NUMBERS_OF_IDS = ("worst_agent", "returned", "not_judged", "left_out", "never_finite", "mismatched_agents")
+_NUMBERS_OF_IDS = (
+    "worst_agent",
+    "returned",
+    "not_judged",
+    "departed",
+    "left_out",
+    "never_finite",
+    "mismatched_agents",
+)
 # The totals of a protocol function's costs. A mechanism may use these names for numbers of its own.
 _SENT = ("sent_messages", "sent_bytes")
 # The display and export functions that ``Result`` calls. Their modules import this one, so they are given as

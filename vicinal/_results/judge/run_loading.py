@@ -11,6 +11,7 @@ from vicinal._caller.request.notices import log_notice
 from vicinal._results.judge.components import group_members, valid_reports
 from vicinal._results.judge.recorded_run import RecordedRun
 from vicinal._results.judge.split_runs import find_agents_without_result, restrict_run_to_agents, split_run
+from vicinal._results.judge.stored_answer import with_final_answer
 from vicinal._results.record.damage import describe_missing_record, require_own_record
 from vicinal._results.record.measurements import parquet as record
 from vicinal._results.record.measurements.sorted_scan import count_rows
@@ -60,6 +61,8 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     recorded = _read_record(directory, loaded, may_lack_record)
     departed = _read_departures(directory, result)
     may_lose = bool(departed) or loaded.spec.recovery.on_down == "continue"
+    if may_lose:
+        loaded = with_final_answer(directory, loaded)
     # Async agents that were down at the end have no report, and the others still count as one network.
     reports = final_reports.read_all_final_reports(
         directory, loaded.agents, some=may_lose or loaded._has_async_agents

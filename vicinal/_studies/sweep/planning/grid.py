@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling
 from vicinal._caller.request.ways import explain_grid_key
+from vicinal._functions.expected_answer import postpone_expected_answer
 from vicinal._studies.sweep.options import AGENT_KEY
 from vicinal._studies.sweep.planning.grid_values import label_value
 from vicinal._studies.sweep.planning.source import Draw, InlineScenario, SweepSource, load_sweep_scenario
@@ -199,7 +200,8 @@ def _is_custom_key(
     if source is None:
         return False
     try:
-        loaded = load_sweep_scenario(source, overrides)
+        with postpone_expected_answer():
+            loaded = load_sweep_scenario(source, overrides)
     except ScenarioError:
         return True  # A class may require this key. Other errors are reported when the grid is validated.
     if key.startswith("utilities."):
@@ -223,7 +225,8 @@ def plugin_setting_keys(source: SweepSource, overrides: Sequence[str]) -> set[st
     accept. Either may be a user-defined class with its own settings.
     """
     try:
-        scenario = load_sweep_scenario(source, overrides).spec
+        with postpone_expected_answer():
+            scenario = load_sweep_scenario(source, overrides).spec
     except ScenarioError:
         return set()  # The invalid scenario is reported later, when the grid is validated.
     sections = {"environment": type(scenario.environment), "mechanism": type(scenario.mechanism)}
