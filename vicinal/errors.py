@@ -1,11 +1,17 @@
 """The base of vicinal's errors, and one error for each non-zero exit code."""
 
+from vicinal._base.control_characters import blank_control_characters
+
 
 class VicinalError(Exception):
     """The base of vicinal's own errors, such as ``ScenarioError``, ``UserError`` and ``RunFailed``.
 
-    A wrong argument may also raise Python's plain ``TypeError`` or ``ValueError``.
+    A wrong argument may also raise Python's plain ``TypeError`` or ``ValueError``. Control characters in the
+    message become blanks, apart from line breaks and tabs.
     """
+
+    def __str__(self) -> str:
+        return blank_control_characters(super().__str__())
 
 
 class UserError(VicinalError):

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-# The entries of all lists, tuples, sets and dicts in one input or result. Arrays do not count.
+# The entries of all lists, tuples, sets, dicts and ranges in one input or result. Arrays do not count.
 # More would take tens of gigabytes.
 MAX_DATA_ENTRIES = 500_000_000
 # The levels of a result. Copying takes two frames for each, and Python allows 1,000 frames.
@@ -10,7 +10,7 @@ MAX_DATA_DEPTH = 480
 # The levels of an input or the rules in a scenario, of which pydantic validates no more.
 MAX_INPUT_DEPTH = 256
 TOO_DEEP = "contains itself or is nested too deeply; expected flatter data"
-_CONTAINERS = (dict, list, tuple, set, frozenset)
+_CONTAINERS = (dict, list, tuple, set, frozenset, range)
 _are_scalars = frozenset({float, int, str, bool, type(None)}).issuperset
 
 
@@ -37,6 +37,8 @@ def _count_entries(container: Any, depth: int, counted: dict[int, int], tuple_le
     """Count a shared part wherever it occurs, as JSON would repeat it, but visit it only once."""
     if depth <= 0:
         raise RecursionError
+    if isinstance(container, range):  # it takes no memory yet, and may be too long for `len`
+        return len(container[: MAX_DATA_ENTRIES + 1])
     entries = len(container)
     items = container.values() if isinstance(container, dict) else container
     if entries <= MAX_DATA_ENTRIES and not _are_scalars(map(type, items)):

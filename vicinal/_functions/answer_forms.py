@@ -9,8 +9,10 @@ from typing import Any
 
 import numpy as np
 
+from vicinal.interface.errors import ScenarioError
 from vicinal.node._async.plain_values import to_plain_type
 from vicinal.node._user_code.classes import find_name
+from vicinal.node._user_code.data_limits import describe_excess
 from vicinal.node._user_code.typed_json import are_plain_scalars, name_keys, pack_input, split_types
 
 # A Series is stored as {LABELS_TAG: its labels as text, "entries": its values}.
@@ -51,6 +53,8 @@ def _pack_part(part: Any) -> Any:
         part = to_plain_type(part)
     if isinstance(part, Mapping):
         return dict(zip(name_keys(part), map(_pack_part, part.values()), strict=True))
+    if isinstance(part, range) and (problem := describe_excess(part)):
+        raise ScenarioError(f"expected: {part!r} {problem}")
     if isinstance(part, list | tuple | range):
         return [*part] if are_plain_scalars(part) else [*map(_pack_part, part)]
     return pack_input(part)

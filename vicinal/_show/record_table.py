@@ -7,7 +7,7 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import log_notice
-from vicinal._results.record.damage import describe_missing_record, require_own_record
+from vicinal._results.record.damage import describe_incomplete_record, require_own_record
 from vicinal._results.record.measurements import parquet
 from vicinal._results.record.measurements.start_rows import START_FILE, read_start_rows
 from vicinal._results.record.run_files.directory import read_json_object, read_meta
@@ -34,7 +34,7 @@ def read_record_columns(
     read_meta(directory)
     record = parquet.read_record(directory)
     require_own_record(directory, record)
-    if notice := describe_missing_record(directory):
+    if notice := describe_incomplete_record(directory):
         log_notice(notice)
     if start and (directory / START_FILE).is_file():
         record = sort_rows(concatenate_records([read_start_rows(directory), record]))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from vicinal._base.control_characters import blank_control_characters
 from vicinal.node.protocol._exceptions.user_traceback import is_deliberate
 
 MAX_QUOTED_CHARS = 1000  # of an async agent's exception
@@ -33,4 +34,6 @@ def list_user_texts(error: BaseException) -> list[str]:
             quoted = f": {cause}"
             texts += [quoted, quoted[:MAX_QUOTED_CHARS]]
         cause = cause.__cause__ or cause.__context__
-    return [text for text in dict.fromkeys(texts) if text in f": {error}"]
+    # The message of one of vicinal's errors has blanks for control characters.
+    spellings = dict.fromkeys([*texts, *map(blank_control_characters, texts)])
+    return [text for text in spellings if text in f": {error}"]

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from itertools import dropwhile
 from types import FrameType, TracebackType
 
+from vicinal._base.control_characters import blank_control_characters
 from vicinal.node._user_code.source_files import (
     ModuleChanged,
     find_cell_label,
@@ -40,7 +41,7 @@ def format_user_traceback(error: BaseException) -> str:
         _drop_own_frames(summary)
     else:
         return ""
-    text = "".join(summary.format()).rstrip()
+    text = blank_control_characters("".join(summary.format())).rstrip()
     if len(text) > MAX_TRACEBACK_CHARACTERS:
         half = MAX_TRACEBACK_CHARACTERS // 2
         return f"{text[:half]}\n...\n{text[-half:]}"

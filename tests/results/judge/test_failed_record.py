@@ -8,6 +8,7 @@ import pytest
 
 import vicinal
 from vicinal._base.notice import Notice
+from vicinal._cli.entry_point import main
 from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError
 from vicinal._results.record.recording import lockstep_recorder
@@ -130,3 +131,22 @@ def test_agents_whose_rows_end_in_different_rounds_have_still_stopped_together()
 )
 def test_the_notices_of_version_0_19_tell_whether_the_record_has_failed(text, has_failed):
     assert (read_stored_notice(text).case == "failed-record") == has_failed
+
+
+@pytest.mark.extended("draws a figure")
+@pytest.mark.parametrize("command", ["export --table=record", "show", "plot"])
+def test_whoever_reads_an_incomplete_record_is_told(fill_disk, caplog, command):
+    whole = run_function("lockstep")
+    fill_disk(6)
+    ignored = run_function("lockstep", overrides={"notices.ignore": ["incomplete-record"]})
+    for result, is_told in [(whole, False), (ignored, False), (run_function("lockstep"), True)]:
+        caplog.clear()
+        assert main([*command.split(), str(result.run_dir)]) == 0
+        assert ("has an incomplete record" in caplog.text) == is_told
+
+
+def test_the_export_of_an_unfinished_run_says_so(caplog):
+    directory = Path(run_function("lockstep").run_dir)
+    (directory / "result.json").unlink()
+    assert main(["export", "--table=record", str(directory)]) == 0
+    assert "the table is incomplete" in caplog.text

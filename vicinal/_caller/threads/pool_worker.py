@@ -17,6 +17,7 @@ from vicinal._base.notice import Notice
 from vicinal._base.spelling import spell_option
 from vicinal._base.system.import_time import IMPORTED_AT_NS
 from vicinal._base.system.portability import limit_pool_size
+from vicinal._base.system.scratch import open_workers_folder, set_scratch_parent
 from vicinal._base.system.terminal import is_progress_announced, print_above_progress
 from vicinal._caller.request.notices import log_notice
 from vicinal._caller.scripts.main_guard import hide_unguarded_script
@@ -76,15 +77,16 @@ def map_in_processes[Item, Outcome](
         yield from ((item, work(item)) for item in items)
         return
     remaining = iter(items)
-    while lost := (yield from _map_in_one_pool(work, remaining, jobs, on_progress)):
-        for item in lost:
-            if (yield from _map_in_one_pool(work, iter([item]), 1, on_progress)):
-                if if_killed is None:
-                    raise RunFailed(
-                        f"a worker process was killed twice while it ran {getattr(item, 'name', item)}; "
-                        f"free some memory, or run it with {spell_option('jobs', 1)} to see the cause"
-                    )
-                yield item, if_killed()
+    with open_workers_folder() as folder:
+        while lost := (yield from _map_in_one_pool(work, remaining, jobs, on_progress, folder)):
+            for item in lost:
+                if (yield from _map_in_one_pool(work, iter([item]), 1, on_progress, folder)):
+                    if if_killed is None:
+                        raise RunFailed(
+                            f"a worker process was killed twice while it ran {getattr(item, 'name', item)}; "
+                            f"free some memory, or run it with {spell_option('jobs', 1)} to see the cause"
+                        )
+                    yield item, if_killed()
 
 
 def count_usable_jobs(jobs: int) -> int:
@@ -110,7 +112,11 @@ def find_pool_obstacle() -> str | None:
 
 
 def _map_in_one_pool[Item, Outcome](
-    work: Callable[[Item], Outcome], remaining: Iterator[Item], jobs: int, on_progress: Callable[..., None]
+    work: Callable[[Item], Outcome],
+    remaining: Iterator[Item],
+    jobs: int,
+    on_progress: Callable[..., None],
+    folder: str | None,
 ) -> Generator[tuple[Item, Outcome], None, list[Item]]:
     """Yield outcomes until the items end or a worker is killed. Return the items that were lost."""
     context = WorkerContext()
@@ -122,7 +128,7 @@ def _map_in_one_pool[Item, Outcome](
     deliveries.cancel_join_thread()
     pickled_work = pickle.dumps(work)
     unstarted = limit_pool_size(jobs)
-    arguments = (stop, reports, deliveries, steps, list_own_import_roots(), is_progress_announced())
+    arguments = (stop, reports, deliveries, steps, folder, list_own_import_roots(), is_progress_announced())
     executor = futures.ProcessPoolExecutor(unstarted, context, _start_worker, arguments)
     waiting: dict[futures.Future[Outcome], Item] = {}
     lost: list[Item] = []
@@ -189,6 +195,7 @@ def _start_worker(
     reports: Queue[tuple[object, ...]],
     deliveries: Queue[bytes],
     steps: StepRequests,
+    folder: str | None,
     import_roots: list[str],
     has_progress: bool,
 ) -> None:
@@ -196,6 +203,7 @@ def _start_worker(
     reports.cancel_join_thread()  # unread reports must not keep the worker alive
     _stop, _report = stop, lambda *progress: reports.put(progress)
     initialise_pool_worker(steps)
+    set_scratch_parent(folder)
     ending.prepare_process()
     if has_progress:
         print_above_progress()

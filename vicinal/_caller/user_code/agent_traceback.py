@@ -9,6 +9,7 @@ from traceback import walk_tb
 from types import TracebackType
 
 from vicinal._base.annotations import read_signature
+from vicinal._base.control_characters import blank_control_characters
 from vicinal.node._user_code.source_files import find_cell_label, is_user_file
 from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, keep_user_texts
 from vicinal.node.protocol._exceptions.user_traceback import (
@@ -64,7 +65,7 @@ def keep_only_user_frames(interrupt: KeyboardInterrupt) -> None:
 def attach_traceback[Error: BaseException](failure: Error, report: Mapping[str, object]) -> Error:
     """Make the traceback in an agent's report of a failure, if it has one, the cause of an exception."""
     if isinstance(text := report.get("traceback"), str) and text:
-        failure.__cause__ = AgentTraceback(_CELL_FRAME.sub(_add_source_line, text))
+        failure.__cause__ = AgentTraceback(_CELL_FRAME.sub(_add_source_line, blank_control_characters(text)))
     if isinstance(texts := report.get(USER_TEXTS), list | tuple):
         keep_user_texts(failure, texts)
     return failure

@@ -2,10 +2,13 @@
 
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import reword
+from vicinal._caller.request.notices import is_ignored
 from vicinal._results.record.measurements.costs import COSTS_FILE, has_costs
 from vicinal._results.record.measurements.parquet import list_record_files
 from vicinal._results.record.run_files.directory import is_written_before, read_json_object, read_meta
 from vicinal._results.record.run_files.stored_code import load_for_display
+from vicinal._results.record.run_files.stored_notices import find_notice_of_gap
 from vicinal.errors import UserError
 
 if TYPE_CHECKING:
@@ -29,6 +32,17 @@ def require_own_record(directory: Path, record: Record) -> None:
         raise UserError(
             f"{directory / 'telemetry.parquet'}: belongs to run {record.run}; expected {run}, as in meta.json"
         )
+
+
+def describe_incomplete_record(directory: Path) -> str | None:
+    """Return a notice for whoever reads the record of a finished run, if it lacks rows or is missing."""
+    if not (directory / "result.json").is_file():
+        return None
+    notices = read_json_object(directory / "result.json").get("notices")
+    gap = find_notice_of_gap(notices) if isinstance(notices, list) else None
+    if gap is None or is_ignored(load_for_display(directory), gap):
+        return describe_missing_record(directory)
+    return reword(gap, f"{directory} has an incomplete record; the run reported: {gap}")
 
 
 def describe_missing_record(directory: Path, loaded: LoadedScenario | None = None) -> str | None:

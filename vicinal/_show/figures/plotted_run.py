@@ -15,7 +15,7 @@ from vicinal._functions.measurements import INITIAL_PREFIX
 from vicinal._results.judge import result as results
 from vicinal._results.judge.departures import find_departed_agents
 from vicinal._results.judge.result import Result
-from vicinal._results.record.damage import describe_missing_record, require_own_record
+from vicinal._results.record.damage import describe_incomplete_record, require_own_record
 from vicinal._results.record.measurements import parquet as record
 from vicinal._results.record.measurements.costs import COSTS_FILE, Costs, read_total_costs
 from vicinal._results.record.measurements.start_rows import prepend_start
@@ -305,7 +305,7 @@ def _open_run(directory: Path) -> PlottedRun:
     refuse_deviation_output(directory)
     run_record = record.read_downsampled_record(directory)
     require_own_record(directory, run_record)
-    if notice := describe_missing_record(directory):
+    if notice := describe_incomplete_record(directory):
         log_notice(notice)
     loaded = load_for_display(directory)
     run_record = prepend_start(run_record, directory, loaded)

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from vicinal._base.system.scratch import get_scratch_parent
 from vicinal.node._driver.store import DiskStore, MemoryStore, Store, StoredState
 
 # The kinds of storage that keep all of an agent's saved state across a crash. The other kinds lose some
@@ -74,7 +75,7 @@ class SimulatedStoreFactory:
                 return FullStore(random.Random(f"full {self._seed} {name} {self._created}").randint(0, 200))
             case "disk":
                 if self._directory is None:
-                    self._directory = tempfile.mkdtemp(prefix="vicinal-simulate-")
+                    self._directory = tempfile.mkdtemp(prefix="vicinal-simulate-", dir=get_scratch_parent())
                 return DiskStore(Path(self._directory) / f"{name}-{self._created}", name, sync=False)
             case _:
                 return MemoryStore()

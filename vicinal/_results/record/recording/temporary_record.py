@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.system.scratch import get_scratch_parent
 from vicinal._results.record.measurements.parquet import merge_chunks, read_downsampled_record
 
 if TYPE_CHECKING:
@@ -48,5 +49,5 @@ class TemporaryRecord:
 @contextmanager
 def open_temporary_record() -> Iterator[TemporaryRecord]:
     """Yield an empty record, whose folder lasts for the ``with`` block."""
-    with tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+    with tempfile.TemporaryDirectory(prefix="vicinal-", dir=get_scratch_parent()) as name:
         yield TemporaryRecord(Path(name))

@@ -5,6 +5,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from vicinal._base.system.scratch import get_scratch_parent
 from vicinal.errors import UserError
 
 
@@ -16,7 +17,7 @@ def create_temporary_folder() -> Path:
     from multiprocessing.util import Finalize
 
     try:
-        folder = Path(tempfile.mkdtemp(prefix="vicinal-temporary-"))
+        folder = Path(tempfile.mkdtemp(prefix="vicinal-temporary-", dir=get_scratch_parent()))
     except OSError as error:
         raise UserError(f"out=False: no temporary folder can be made: {error}; set TMPDIR") from None
     Finalize(None, shutil.rmtree, [folder], {"ignore_errors": True}, exitpriority=0)

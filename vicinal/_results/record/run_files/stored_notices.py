@@ -13,6 +13,7 @@ _FAILED_RECORD = re.compile(
     r"|the record is incomplete: .*; (the run goes on unrecorded|buffers overflowed)",
     re.DOTALL,
 )
+_LOST_ROWS = re.compile(r"the record (is|will be) incomplete")
 
 
 def read_stored_notice(text: str, name: str | None = None) -> Notice:
@@ -23,6 +24,12 @@ def read_stored_notice(text: str, name: str | None = None) -> Notice:
 def restore_cases(notices: list[Any]) -> list[Any]:
     """Return the notices of a ``result.json``. In version 0.1, the list could be a mechanism's metric."""
     return [read_stored_notice(x) if isinstance(x, str) and _find_case(x, None) else x for x in notices]
+
+
+def find_notice_of_gap(notices: list[Any]) -> Notice | None:
+    """Return the first notice of a ``result.json`` that says that the record lacks rows, if there is one."""
+    texts = (x for x in notices if isinstance(x, str) and (_FAILED_RECORD.match(x) or _LOST_ROWS.match(x)))
+    return next((read_stored_notice(text, "incomplete-record") for text in texts), None)
 
 
 def _find_case(text: str, name: str | None) -> NoticeCase | None:

@@ -5,6 +5,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.system.scratch import get_scratch_parent
 from vicinal.errors import UserError
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ def create_stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Pa
     if loaded.spec.recovery.durable == "none":
         return {}
     try:
-        folder = tempfile.mkdtemp(prefix="vicinal-store-")
+        folder = tempfile.mkdtemp(prefix="vicinal-store-", dir=get_scratch_parent())
         stack.callback(shutil.rmtree, folder, ignore_errors=True)
         return {agent: Path(tempfile.mkdtemp(dir=folder)) for agent in (*loaded.agents, *loaded._worlds)}
     except OSError as error:
