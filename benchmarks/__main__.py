@@ -28,6 +28,7 @@ PARTS = {
     "central": "beside_central",
     "flows": "network_flows",
     "dispatch": "dispatch",
+    "depot": "depot",
     "utilities": "utility_functions",
     "goods": "several_goods",
     "learning": "learning",

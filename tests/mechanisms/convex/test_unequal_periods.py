@@ -10,6 +10,7 @@ from scipy.optimize import linprog
 
 import vicinal
 from vicinal._cli.entry_point import main
+from vicinal.mechanisms.convex._evaluation.false_inputs import value_of_vehicle_allowance
 
 START = pd.Timestamp("2027-01-05 18:00")
 MINUTES = 180
@@ -133,6 +134,15 @@ def test_a_figure_draws_each_period_as_wide_as_it_is_long():
         "18:00": 0,
         "19:00": 1,
     }
+
+
+@pytest.mark.parametrize(("quadratic", "use"), [(0, [4, 2 / 3]), (0.05, [3, 1])])
+def test_a_car_takes_the_cheapest_energy_of_an_allowance(quadratic, use):
+    hours, tariff = np.array([0.5, 1.5]), np.array([0.1, 0.3])
+    car = CAR | {"energy": 3, "quadratic": quadratic}
+    own = {"device": car, "periods": 2, "hours": hours.tolist(), "tariff": tariff.tolist()}
+    cost = hours @ (tariff * use + quadratic * np.square(use))
+    assert value_of_vehicle_allowance(own, [4, 4]) == pytest.approx(-cost)
 
 
 def test_a_heat_pump_follows_its_equation_in_each_period():

@@ -1,5 +1,8 @@
 """Test the page's charts of an outcome over periods of time."""
 
+import re
+
+import numpy as np
 import pytest
 
 import vicinal
@@ -29,6 +32,20 @@ def show(eyes, folder, *source, **options):
     vicinal.run(*source, lockstep=True, plot=False, out=folder / "run", **options)
     assert main(["page", str(folder / "run"), "--save", str(folder / "run.html")]) == 0
     eyes.open((folder / "run.html").as_uri())
+
+
+@pytest.mark.extended("drives a browser")
+@pytest.mark.browser
+def test_a_period_is_as_wide_as_it_is_long(tmp_path, eyes):
+    changes = {"environment.hours": [0.5, 1.5, 2], "environment.start": "18:00"}
+    show(eyes, tmp_path, "convex-street-3", overrides=changes)
+    chart = eyes.page.locator(".periods svg").first
+    outline = chart.locator("path").first.get_attribute("d")
+    edges = np.array(re.findall(r"M([\d.]+),", outline)[:3], float)
+    assert np.diff(edges) / (edges[2] - edges[0]) == pytest.approx([0.25, 0.75])
+    label = chart.locator("text", has_text="20:00")
+    assert float(label.get_attribute("x")) == pytest.approx(edges[2])
+    assert eyes.complaints == []
 
 
 @pytest.mark.extended("drives a browser")
