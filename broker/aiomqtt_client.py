@@ -18,7 +18,7 @@ import math
 import socket
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 import aiomqtt
 from paho.mqtt.client import convert_connack_rc_to_reason_code
@@ -257,6 +257,7 @@ class _AiomqttClient(aiomqtt.Client):
 
         return Inbox
 
+    @override
     def _on_disconnect(self, *args: Any, **kwargs: Any) -> None:
         super()._on_disconnect(*args, **kwargs)
         for answer in self._pending_subscribes.values():
@@ -267,6 +268,7 @@ class _AiomqttClient(aiomqtt.Client):
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 
+    @override
     def _on_socket_register_write(self, client: PahoClient, userdata: object, sock: SocketLike) -> None:
         def register() -> None:
             if sock.fileno() < 0:
@@ -279,6 +281,7 @@ class _AiomqttClient(aiomqtt.Client):
 
         self._loop.call_soon_threadsafe(register)
 
+    @override
     async def _misc_loop(self) -> None:
         """Run the keep-alive checks of the paho library, and close the connection if the socket has an
         error.

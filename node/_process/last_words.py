@@ -6,7 +6,7 @@ import io
 import os
 import re
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from vicinal.node._user_code.source_files import format_location, is_user_file
 
@@ -25,6 +25,7 @@ _stdout: Any = None
 class _Output(io.FileIO):
     """Standard output whose reader, such as ``head``, may leave without failing the agent."""
 
+    @override
     def write(self, data: Any, /) -> int:
         try:
             return super().write(data)

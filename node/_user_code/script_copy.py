@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, override
 
 from vicinal.node._user_code.given_code import get_given_objects, keep_given_code
 from vicinal.node._user_code.script_objects import (
@@ -113,6 +113,7 @@ class _Unpickler(pickle.Unpickler):
         super().__init__(io.BytesIO(data))
         self._undo = undo
 
+    @override
     def find_class(self, module: str, name: str) -> Any:
         if module == "__main__":  # a pool's worker would find one in its own import, with other values
             raise pickle.UnpicklingError(f"{name} can only be imported")

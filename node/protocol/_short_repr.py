@@ -1,6 +1,7 @@
 """Abbreviate a user's value for an error message."""
 
 import reprlib
+from typing import override
 
 # Python refuses to print an integer beyond a limit, which a user can lower to 640 digits.
 _MAX_PRINTED_BITS = 2000
@@ -9,6 +10,7 @@ _MAX_PRINTED_BITS = 2000
 class ShortRepr(reprlib.Repr):
     """A ``reprlib.Repr`` that also takes integers of any size."""
 
+    @override
     def repr_int(self, x: int, level: int) -> str:
         """Return the first and last digits, or the size of a huge integer."""
         if x.bit_length() > _MAX_PRINTED_BITS:

@@ -3,7 +3,7 @@
 import contextlib
 import sys
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, TextIO, cast
+from typing import TYPE_CHECKING, Any, TextIO, cast, override
 
 from rich.console import Group
 from rich.control import Control
@@ -23,6 +23,7 @@ class _Panel(Live):
     would erase that print instead of the display.
     """
 
+    @override
     def process_renderables(self, renderables: list[ConsoleRenderable]) -> list[ConsoleRenderable]:
         if not self.console.is_interactive:
             return renderables
@@ -30,6 +31,7 @@ class _Panel(Live):
         lines = self.console.render_lines(self.renderable, pad=False)[: self.console.height - 1]
         return [erase, *renderables, SegmentLines(lines, new_lines=True), Control.move(y=-len(lines))]
 
+    @override
     def stop(self) -> None:
         self.update(Group())
         super().stop()

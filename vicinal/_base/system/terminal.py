@@ -12,7 +12,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Iterator
-from typing import Any, BinaryIO, TextIO, cast
+from typing import Any, BinaryIO, TextIO, cast, override
 
 ERASE_PROGRESS = "\x1b[2K\x1b[G\x1b[J"  # the cursor's line, and all below it
 
@@ -152,23 +152,29 @@ class _ErasingBuffer(io.BufferedIOBase):
             raise AttributeError(name)
         return getattr(self._terminal, name)
 
+    @override
     def fileno(self) -> int:
         return self._terminal.fileno()
 
+    @override
     def isatty(self) -> bool:
         return self._terminal.isatty()
 
+    @override
     def writable(self) -> bool:
         return True
 
+    @override
     def write(self, data: Any, /) -> int:
         self._unwritten += data
         return len(data)
 
+    @override
     def close(self) -> None:
         """Only flush. A freed stream closes its buffer, although the user's own stream may share that."""
         self.flush()
 
+    @override
     def flush(self) -> None:
         # A line break flushes the stream by itself, and the print may then go on with the rest.
         end = self._unwritten.rfind(b"\n") + 1 or len(self._unwritten)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection
 from concurrent import futures
 from multiprocessing.context import SpawnContext, SpawnProcess
-from typing import Any
+from typing import Any, override
 
 from vicinal._caller.threads.deadline import GRACE_SECONDS, HINT_SECONDS, POLL_SECONDS, UNWIND_SECONDS
 from vicinal._caller.threads.hidden_interrupts import defer_interrupts
@@ -24,6 +24,7 @@ class WorkerContext(SpawnContext):
     def __init__(self) -> None:
         self.processes: list[SpawnProcess] = []
 
+    @override
     def Process(self, *arguments: Any, **keywords: Any) -> SpawnProcess:  # type: ignore[override]
         """Create a process, and remember it."""
         self.processes.append(SpawnProcess(*arguments, **keywords))

@@ -5,7 +5,7 @@ import io
 import os
 import sys
 from collections.abc import Iterator
-from typing import TextIO, cast
+from typing import TextIO, cast, override
 
 from vicinal._cli.standard_streams import StdoutPipeClosed
 
@@ -43,9 +43,11 @@ class _RetryingStream(io.TextIOBase):
         self._lost_lines = 0
         self._inside_line = False
 
+    @override
     def fileno(self) -> int:
         return self._descriptor
 
+    @override
     def write(self, text: str) -> int:
         # End a line that was cut off, so that it does not spoil the next one.
         prefix = "\n" if self._failure is not None and self._inside_line else ""

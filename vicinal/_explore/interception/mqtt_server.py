@@ -4,7 +4,7 @@ import asyncio
 import math
 import socket
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, cast, override
 
 from vicinal._base.notice import Notice
 from vicinal._explore.interception.mqtt_watch import BrokerRecord
@@ -225,10 +225,12 @@ class _Client(asyncio.Protocol):
         self._connected_at = 0.0
         self._timer = server.loop.call_later(_CONNECT_SECONDS, self._end)
 
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._clients[self] = None
 
+    @override
     def data_received(self, data: bytes) -> None:
         if self._connection is None and self._is_other_protocol(data):
             return
@@ -243,6 +245,7 @@ class _Client(asyncio.Protocol):
             self._end(Reason.MALFORMED_PACKET)
         self._server.commit()
 
+    @override
     def connection_lost(self, error: Exception | None) -> None:
         del self._clients[self]
         self._end()

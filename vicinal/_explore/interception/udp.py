@@ -10,7 +10,7 @@ import errno
 import itertools
 import socket
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, override
 
 if TYPE_CHECKING:
     from vicinal._explore.interception.addresses import Address, Resolver
@@ -153,6 +153,7 @@ class _Transport(asyncio.DatagramTransport):
             {"sockname": address, "peername": self._peer, "socket": _Socket(address, self._peer)}
         )
 
+    @override
     def sendto(self, data: Any, addr: Any = None) -> None:
         if not isinstance(data, bytes | bytearray | memoryview):
             raise TypeError(f"data argument must be a bytes-like object, not {type(data).__name__!r}")
@@ -174,6 +175,7 @@ class _Transport(asyncio.DatagramTransport):
         if not self._closing:
             self._protocol.datagram_received(data, sender)
 
+    @override
     def close(self) -> None:
         if not self._closing:
             self._closing = True
@@ -182,12 +184,15 @@ class _Transport(asyncio.DatagramTransport):
 
     abort = close
 
+    @override
     def is_closing(self) -> bool:
         return self._closing
 
+    @override
     def get_protocol(self) -> asyncio.BaseProtocol:
         return self._protocol
 
+    @override
     def set_protocol(self, protocol: Any) -> None:
         self._protocol = protocol
 

@@ -1,7 +1,7 @@
 """The names beside a panel's curves. Import this module only to draw, because it needs matplotlib."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 import numpy as np
 from matplotlib.text import Annotation
@@ -85,6 +85,7 @@ class _Name(Annotation):
         self.given_place = self.xyann
         self._column = column
 
+    @override
     def update_positions(self, renderer: Any) -> None:
         self._column.arrange()
         super().update_positions(renderer)

@@ -1,7 +1,7 @@
 """A logarithmic axis that has a place for 0. Import this module only to draw, because it needs matplotlib."""
 
 import math
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 import numpy as np
 from matplotlib.collections import LineCollection, PolyCollection
@@ -51,6 +51,7 @@ class _ScaleWithZero(LogScale):
         self._level_exponent = np.log10(rule.level)
         self._hidden_decades = self._level_exponent - np.log10(rule.floor)
 
+    @override
     def get_transform(self) -> Transform:
         return FuncTransform(self._to_exponents, self._from_exponents)
 
