@@ -14,8 +14,8 @@ from urllib.parse import unquote, urlsplit
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.errors import VicinalError
 
-OnMessage = Callable[[str, bytes], None]
-OnLost = Callable[[str], None]
+type OnMessage = Callable[[str, bytes], None]
+type OnLost = Callable[[str], None]
 
 # The size in bytes of a connection's write buffer. Messages that do not fit are dropped and counted, and
 # agents retransmit them later. This limit and the next grow with a ``Workload``.

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 # A delivery model, the hook for link faults. It returns the delay of each delivered copy in virtual seconds:
 # an empty sequence is a loss, and two values are a duplicate.
-Fate = Callable[[random.Random, str, str, str, float], Sequence[float]]
+type Fate = Callable[[random.Random, str, str, str, float], Sequence[float]]
 
 DEFAULT_DELAY = (0.0005, 0.02)
 

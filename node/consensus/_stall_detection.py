@@ -19,10 +19,10 @@ from vicinal.node.protocol.shapes import AMOUNT, many
 if TYPE_CHECKING:
     from vicinal.node.protocol import Factory, Protocol
 
-Position = tuple[float, ...]
+type Position = tuple[float, ...]
 # The (round, start, end) of the observation interval, then the other mutable fields of
 # ``StallDetectorState``.
-ProgressSnapshot = tuple[tuple[int, int, int], float, int, bool, str | None]
+type ProgressSnapshot = tuple[tuple[int, int, int], float, int, bool, str | None]
 
 # The agents check for progress after each observation interval. The first interval lasts this many rounds, or
 # more on graphs of large diameter.

@@ -7,7 +7,7 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import reals
 
 Numbers = tuple[float, ...]
-Pick = Callable[[float, float], float]
+type Pick = Callable[[float, float], float]
 
 
 def minimum(values: Numbers, rounds: int, *, skip_idle: bool = False) -> Generator[Say, Heard, Numbers]:

@@ -21,7 +21,7 @@ from vicinal.node.protocol import AgentId, Heard, Say
 # the step at which it sent that estimate). The estimate is None before the neighbour's first message.
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
-_Links = dict[AgentId, tuple[float, float | None, int]]  # the other entries of each `Link`, by its id
+type _Links = dict[AgentId, tuple[float, float | None, int]]  # the other entries of each `Link`, by its id
 
 
 def flow_updating(

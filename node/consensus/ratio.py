@@ -19,7 +19,7 @@ from vicinal.node.consensus.average import (
 )
 from vicinal.node.protocol import AgentId, Heard, Say
 
-RunningSums = tuple[float, float]
+type RunningSums = tuple[float, float]
 Snapshot = tuple[
     float, float, float | None, float | bool, float, int, tuple[tuple[str, float, float, float, float], ...]
 ]

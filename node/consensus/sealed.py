@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.routes import Routes
 
 Record = tuple[Any, ...]
-Held = dict[AgentId, Any]  # maps each agent to one field of its commitment or revealed value
+type Held = dict[AgentId, Any]  # maps each agent to one field of its commitment or revealed value
 DIGEST = hashlib.sha256().digest_size
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 

@@ -9,7 +9,7 @@ from vicinal.node.protocol import AgentId, Heard, Say
 
 Pair = tuple[float, float]
 Snapshot = tuple[int, Pair | None, bool]
-AsynchronousSnapshot = tuple[Snapshot, Pair]
+type AsynchronousSnapshot = tuple[Snapshot, Pair]
 # The (maximum, minimum) of estimates that are not all known.
 UNBOUNDED = (math.inf, -math.inf)
 

@@ -5,5 +5,5 @@ from numpy.typing import NDArray
 
 Vector = NDArray[np.float64]
 Matrix = NDArray[np.float64]
-Indices = NDArray[np.intp]
-Flags = NDArray[np.bool_]
+type Indices = NDArray[np.intp]
+type Flags = NDArray[np.bool_]

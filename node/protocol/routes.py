@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 # The fields of ``Routes`` in order, with the distances and next hops listed in the order of the agents.
-PackedRoutes = tuple[str, tuple[str, ...], tuple[int, ...], tuple[str, ...], int, int]
+type PackedRoutes = tuple[str, tuple[str, ...], tuple[int, ...], tuple[str, ...], int, int]
 
 
 @dataclass(frozen=True, slots=True)

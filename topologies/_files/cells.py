@@ -8,8 +8,8 @@ from vicinal.topologies._files.graph_data import UnreadableFile
 from vicinal.topologies._files.spreadsheet_errors import ERROR_VALUE, explain_error_value, is_error_value
 
 # Each row is a pair of its line number and its cells, which are stripped of surrounding spaces.
-Rows = list[tuple[int, list[str]]]
-_Lines = list[tuple[int, str]]  # each with its number
+type Rows = list[tuple[int, list[str]]]
+type _Lines = list[tuple[int, str]]  # each with its number
 
 SEPARATOR_NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
 SAMPLED_ROWS = 100  # So many rows show a table's form, by plain choice.

@@ -13,7 +13,7 @@ from vicinal.topologies._files.graph_data import FileEdge, GraphData, Unreadable
 
 MAX_NESTING = 100  # the limit on nested brackets; real files have about five levels
 _TOKEN = re.compile(r'[\[\]]|"[^"]*"|#[^\n]*|[^\s\[\]"]+|"')
-GmlBlock = dict[str, list[Any]]
+type GmlBlock = dict[str, list[Any]]
 
 
 class _Quoted(str):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._files.graph_data import FileEdge, GraphData
 
 Names = Literal["ids", "labels"]
-Pairs = dict[tuple[str, str], list["FileEdge"]]
+type Pairs = dict[tuple[str, str], list["FileEdge"]]
 
 _MAX_ID_LENGTH = 64
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9-]+")

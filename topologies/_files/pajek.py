@@ -13,7 +13,7 @@ from vicinal.topologies._files.graph_data import FileEdge, GraphData, Unreadable
 
 _WORD = re.compile(r'"([^"]*)"|(\S+)')
 Lines = list[tuple[int, list[str]]]
-_Section = tuple[str, list[str], int, Lines]
+type _Section = tuple[str, list[str], int, Lines]
 # In a project file, each of these sections has a *Vertices of its own, with a number for each vertex.
 _VERTEX_DATA = ("partition", "vector", "permutation")
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     import networkx as nx
 
 Table = Mapping[Any, Any]
-Arc = tuple[Any, Any, Table]  # a sender, a receiver and the attributes of their edge
+type Arc = tuple[Any, Any, Table]  # a sender, a receiver and the attributes of their edge
 # The key in ``graph.graph`` of the arcs from which a graph was made. They tell more than its edges, such as
 # the two entries of a matrix for one undirected edge.
 ARCS = "vicinal:arcs"

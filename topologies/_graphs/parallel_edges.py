@@ -11,7 +11,7 @@ from vicinal.topologies._files.graph_data import DIRECTED_ADVICE
 MergeRule = Literal["min", "max", "sum"]
 MergeRules = MergeRule | dict[str, MergeRule]
 # The attributes of the edges between two nodes, in one list for each direction in which some are given.
-ParallelEdges = Sequence[Sequence[Mapping[str, Any]]]
+type ParallelEdges = Sequence[Sequence[Mapping[str, Any]]]
 
 _BARE_KEY = re.compile(r"[A-Za-z0-9_-]+")  # a key that needs no quotes in TOML
 

@@ -17,7 +17,7 @@ from vicinal.topologies._files.table_loading import (
     normalise_name,
 )
 
-Rows = list[dict[str, Any]]
+type Rows = list[dict[str, Any]]
 # Optional parameters that unrelated columns, such as "max power", resemble too often to count as misspelt.
 EXACT_PARAMETERS = frozenset({"min_power"})
 

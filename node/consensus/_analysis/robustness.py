@@ -17,7 +17,7 @@ from vicinal.node.consensus._analysis.closed_sets import (
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
-Cut = tuple[tuple[str, ...], tuple[str, ...]]
+type Cut = tuple[tuple[str, ...], tuple[str, ...]]
 
 # Up to this many agents, all subsets are tested. The 2^18 subsets take well under a second.
 MAX_EXHAUSTIVE_AGENTS = 18

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 # What the agents learn before averaging: their number, the graph's diameter and the range of their inputs.
-AveragingSetup = tuple[int, int, Any]
+type AveragingSetup = tuple[int, int, Any]
 # The longest vector that can be averaged asynchronously without exceeding the message size limit. One message
 # may carry several arrays of this length: the minimum and maximum estimates of two rounds, the net value
 # transferred over a link, an average and the result.

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol
 
 Edge = tuple[str, str]
-BypassView = tuple[int, tuple[Edge, ...]]
+type BypassView = tuple[int, tuple[Edge, ...]]
 
 # An agent suspects that an edge is broken after this many of its own steps (ticks) without a message. The
 # timeout grows by this amount whenever the set of bypassed edges changes, so an edge that is merely slow

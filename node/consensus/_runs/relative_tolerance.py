@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 # The smallest and the largest input of all agents. The tuple is empty unless ``needs_input_range``.
-InputRange = tuple[float, ...]
+type InputRange = tuple[float, ...]
 # After t rounds, rounding is taken to account for a spread of (t / this)^2 machine epsilons of the range. The
 # noise in running sums grows only linearly with t, so this allowance eventually exceeds it.
 ROUNDING_ALLOWANCE_ROUNDS = 32
@@ -37,7 +37,7 @@ TICKS_PER_ROUND = 8
 # Agents refine a mean at most to this fraction of the range. It is half of what the judge takes for rounding.
 _FINEST_SPREAD = 2.5e-14
 # A function of the completed rounds and of one or several centred estimates, which are NaN if unknown.
-ToleranceSchedule = Callable[[int, Any], Any]
+type ToleranceSchedule = Callable[[int, Any], Any]
 
 
 def needs_input_range(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:

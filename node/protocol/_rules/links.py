@@ -32,7 +32,7 @@ _DRAW_BYTES = 6
 _DRAWS = 2.0 ** (8 * _DRAW_BYTES)  # the number of different draws
 _read_number = int.from_bytes  # Python would bind this class method anew for each call
 
-Bodies = dict[Any, Any]  # by the neighbour's node
+type Bodies = dict[Any, Any]  # by the neighbour's node
 # A message on its way: its link's place, the round in which it was sent, the neighbour's node and the body.
 # The first two tell any two apart, so sorting never compares bodies.
 LateMessage = tuple[int, int, Any, Any]

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 # No header is longer than this, apart from its prefix and its kind.
 _MAX_COUNTER_BYTES = 32
 
-DirectMessages = dict["AgentId", "Mapping[AgentId, Any]"]  # sender -> receiver -> message
+type DirectMessages = dict["AgentId", "Mapping[AgentId, Any]"]  # sender -> receiver -> message
 
 
 class LockstepWire:

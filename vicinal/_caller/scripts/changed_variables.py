@@ -18,7 +18,7 @@ from vicinal._caller.scripts.comparison import digest_object
 from vicinal._caller.scripts.sources import list_names_in_targets
 
 # The name of an imported module, and that of one of its variables.
-ModuleVariable = tuple[str, str]
+type ModuleVariable = tuple[str, str]
 
 
 def list_changed_variables(variables: Collection[ModuleVariable]) -> list[ModuleVariable]:

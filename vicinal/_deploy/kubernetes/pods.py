@@ -5,7 +5,7 @@ from typing import Any
 
 from vicinal._deploy.compose.plan import SECRETS_PATH, secret_name_for_file
 
-KubernetesObject = dict[str, Any]
+type KubernetesObject = dict[str, Any]
 
 # The id of the user that the container images run as. Volumes belong to the group with the same id.
 CONTAINER_UID = 10001

@@ -7,7 +7,7 @@ from typing import Self
 
 from vicinal.broker import codec
 
-Marks = tuple[tuple[int, int, int], ...]
+type Marks = tuple[tuple[int, int, int], ...]
 
 
 @dataclass(frozen=True, slots=True)

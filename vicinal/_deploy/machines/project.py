@@ -46,7 +46,7 @@ _BROKER_HEADER = """\
 # The owner may also write the secrets, because scp could not copy a new folder over read-only files.
 _SECRET_MODE = 0o600
 
-Secrets = dict[str, bytes]
+type Secrets = dict[str, bytes]
 
 
 @dataclass(frozen=True, slots=True)

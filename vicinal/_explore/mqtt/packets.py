@@ -146,7 +146,7 @@ class Disconnect(NamedTuple):
     session_expiry: int | None
 
 
-Packet = Connect | Publish | Acknowledgement | Subscribe | Unsubscribe | Ping | Disconnect
+type Packet = Connect | Publish | Acknowledgement | Subscribe | Unsubscribe | Ping | Disconnect
 
 
 def parse_packet(data: bytes, *, is_v5: bool) -> Packet:

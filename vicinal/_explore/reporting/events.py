@@ -22,7 +22,7 @@ _NOTE_CHARS = 200
 _ABRIDGED = "abridged"  # the kind of a message whose body is the description of its former one
 _LATE_SECONDS = 0.025  # longer than any delay without faults
 
-Crashes = Mapping[str | None, list[float]]  # agent -> the times at which it has crashed
+type Crashes = Mapping[str | None, list[float]]  # agent -> the times at which it has crashed
 
 
 class TraceEvent(NamedTuple):

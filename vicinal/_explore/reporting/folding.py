@@ -29,7 +29,7 @@ _NUMBERS = re.compile(r"[\d.]+")
 _WORDS = re.compile(r"[^\W\d]{2,}")
 
 # The rows of a summary, by the number of their event. One that an earlier row counts has None.
-Rows = dict[int, TraceEvent | None]
+type Rows = dict[int, TraceEvent | None]
 
 
 def fold_latest(events: dict[int, TraceEvent], rows: int, named: Collection[int], trouble: int) -> Rows:

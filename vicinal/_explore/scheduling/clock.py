@@ -12,7 +12,7 @@ from vicinal._explore.errors import is_verdict
 __tracebackhide__ = is_verdict
 
 # The time, a serial number that orders ties, the action or None once cancelled, and the action's arguments.
-ScheduledEvent = list[Any]
+type ScheduledEvent = list[Any]
 _CANCELLED_BEFORE_PURGE = 1000
 
 

@@ -22,7 +22,7 @@ from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
 from vicinal.topologies.faults import FaultsSection
 
 Event = dict[str, Any]
-Rates = dict[str, Any]
+type Rates = dict[str, Any]
 
 # In the order of removal.
 _RATE_KEYS = ("reorder", "duplicate", "delay", "loss", "link", "slow", "drift", "short_reads")

@@ -32,7 +32,7 @@ _MAX_CACHED_BYTES = 2000
 
 _ENCODED_TAG = OBJECT_TAG.encode()
 # ("stored" or "set", a key of the store or the state) -> its value, or a summary of it
-_View = dict[tuple[str, object], object]
+type _View = dict[tuple[str, object], object]
 
 
 class StepKind(NamedTuple):

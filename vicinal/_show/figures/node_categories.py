@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal._show.figures.plotted_run import PlottedRun
 
 Colour = tuple[float, float, float, float]
-Categories = Sequence[Mapping[str, Any]]  # for each run, agent -> its value
+type Categories = Sequence[Mapping[str, Any]]  # for each run, agent -> its value
 
 MAX_CATEGORIES = 20  # the size of matplotlib's largest palette of distinct colours
 _MAX_NAME_LENGTH = 24  # in the legend, which must leave room for the graph

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from vicinal._show.figures.plotted_run import PlottedRun
 
-StateColumn = dict[str, Any]  # agent -> its number, truth value or text under one key
+type StateColumn = dict[str, Any]  # agent -> its number, truth value or text under one key
 
 
 def read_state_columns(run: PlottedRun) -> dict[str, StateColumn]:

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
     from vicinal._show.figures.plotted_run import PlottedRun
 
-RunSource = Result | str | Path  # a run, given by its result or its directory
-PlottedRuns = RunSource | Sequence[RunSource] | Mapping[str, RunSource | Sequence[RunSource]]
+type RunSource = Result | str | Path  # a run, given by its result or its directory
+type PlottedRuns = RunSource | Sequence[RunSource] | Mapping[str, RunSource | Sequence[RunSource]]
 
 
 def plot(

@@ -24,7 +24,7 @@ _OTHER_METERS = ("ev", "cable", "body")
 CHARGING_KILOWATTS = 0.5
 
 # The fields of one sampled value, as text.
-_Sample = dict[str, str]
+type _Sample = dict[str, str]
 
 
 @dataclass(frozen=True, slots=True)

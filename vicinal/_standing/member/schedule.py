@@ -4,7 +4,7 @@ import math
 import re
 from dataclasses import dataclass
 
-Steps = tuple[tuple[float, tuple[float, ...]], ...]
+type Steps = tuple[tuple[float, tuple[float, ...]], ...]
 
 # A schedule id is "<revision>-<process nonce>". Revisions of up to 15 digits are exact in every JSON parser.
 _SCHEDULE_ID_PATTERN = re.compile(r"([0-9]{1,15})-\w{1,64}")

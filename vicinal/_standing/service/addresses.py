@@ -12,7 +12,7 @@ from vicinal.errors import UserError
 if TYPE_CHECKING:
     from vicinal._standing.files.network import NetworkFile
 
-StrPath = str | os.PathLike[str]
+type StrPath = str | os.PathLike[str]
 
 
 def network_broker_address(network: NetworkFile) -> Address:

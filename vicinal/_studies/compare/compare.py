@@ -48,7 +48,7 @@ _COLUMNS = {
 }
 # Maps each mechanism's label to the scenario that the mechanism will run, or to a message that explains why
 # the mechanism does not apply.
-_Problems = dict[str, LoadedScenario | str]
+type _Problems = dict[str, LoadedScenario | str]
 
 
 @with_short_traceback

@@ -28,7 +28,7 @@ MAX_VIOLATIONS = 5
 
 # An agent's progress: (lifecycle state, incarnation, epoch, round). The incarnation counts the agent's own
 # restarts, and the epoch counts restarts of the whole computation.
-AgentProgress = tuple[str, int, int, int]
+type AgentProgress = tuple[str, int, int, int]
 
 
 class TooManyViolations(Exception):

@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 Snapshot = tuple[Matrix, float, bool, int, Any]
 # A function that computes an agent's next message from the round of play (counted from 1) and the decoded
 # messages of its neighbours.
-Answer = Callable[[int, Any], Matrix]
+type Answer = Callable[[int, Any], Matrix]
 # A factory that takes an agent's contract and returns the function that computes the agent's messages.
-Answering = Callable[["Contract[Any]"], Answer]
+type Answering = Callable[["Contract[Any]"], Answer]
 
 # The rounding error of a message, relative to its largest entry. Residuals below it count as converged,
 # because best responses could otherwise cycle between adjacent floats for ever.

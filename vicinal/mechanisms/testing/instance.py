@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-InNeighbourMap = Mapping[AgentId, tuple[AgentId, ...]]
+type InNeighbourMap = Mapping[AgentId, tuple[AgentId, ...]]
 Profile = Mapping[AgentId, Matrix]
-Build = Callable[[InNeighbourMap, "Mapping[AgentId, Utility]"], "Mapping[AgentId, Contract[Any]]"]
+type Build = Callable[[InNeighbourMap, "Mapping[AgentId, Utility]"], "Mapping[AgentId, Contract[Any]]"]
 Draw = Callable[[AgentId, np.random.Generator], Matrix]
 
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
-MessagesBySender = dict["AgentId", "Matrix"]
+type MessagesBySender = dict["AgentId", "Matrix"]
 
 # The shapes of the test messages, for one agent and its two neighbours. The shapes differ on purpose, because
 # real agents in a tree network also send arrays of different shapes.

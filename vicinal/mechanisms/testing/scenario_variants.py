@@ -4,7 +4,7 @@ import itertools
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-Sections = dict[str, Any]
+type Sections = dict[str, Any]
 
 # The sections that state the problem, as opposed to the network that solves it.
 _PROBLEM_SECTIONS = ("environment", "utilities", "mechanism")

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     HeldFiles = Mapping[Path, pa.NativeFile]
 
 # A point in a run: (epoch, round).
-EpochRound = tuple[int, int]
+type EpochRound = tuple[int, int]
 # The number of quantiles that describe how a row group's rows are distributed over the rounds.
 _QUANTILES = 8
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 # The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of recorded rounds received). The
 # epoch identifies the attempt at the computation. The origin identifies the start (incarnation) of the
 # agent's process in which the numbering of those rounds began.
-TelemetryAcknowledgement = tuple[str, int, int, int]
+type TelemetryAcknowledgement = tuple[str, int, int, int]
 
 # An agent that loses its state numbers its telemetry from 0 again, which starts a new stream. The recorder
 # tracks at most this many streams per agent, and forgets the oldest first.

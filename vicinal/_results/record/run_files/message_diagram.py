@@ -28,7 +28,7 @@ ENDS = "ends"
 _FORMATS_BY_KIND = {PENDING: FORMAT_WITH_PENDING} | dict.fromkeys((FAILURE, BEGINS, ENDS), FORMAT_WITH_CAUSE)
 SHOWN_EVENTS = 40
 
-DiagramEvent = tuple[float, str, str | None, str | None, str]
+type DiagramEvent = tuple[float, str, str | None, str | None, str]
 
 
 class AsyncRunFailed(RunFailed):

@@ -13,7 +13,7 @@ from itertools import pairwise
 import numpy as np
 from numpy.typing import NDArray
 
-IntegerArray = NDArray[np.int64]
+type IntegerArray = NDArray[np.int64]
 
 # The limit on the total weight of an assignment. Larger integers are not exact in the solver's float64.
 MAX_EXACT_WEIGHT = 1 << 53

@@ -35,7 +35,7 @@ ALARM_ALTERED = 1
 # The two agents are neighbours and hold different sums.
 ALARM_APART = 2
 # A partial or total sum. It holds integers, or other values that hash identically on every machine.
-Aggregate = tuple[Any, ...]
+type Aggregate = tuple[Any, ...]
 AggregationSnapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, DeviceData
 
 Profile = float | list[float]
-Rows = list[list[float]]
+type Rows = list[list[float]]
 
 # Clarabel and other solvers take a bound of this size or more for none.
 _NO_BOUND = 1e20

@@ -93,7 +93,7 @@ class Periods:
 
 # Takes a plan as one period, and the step of its first series and that series. Returns the periods that all
 # inputs need.
-PlanCutter = Callable[[Periods, float, TimeSeries | None], Periods]
+type PlanCutter = Callable[[Periods, float, TimeSeries | None], Periods]
 
 
 def states_whole_plan(section: Mapping[str, Any]) -> bool:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
-Rows = Sequence[dict[str, Any]]
+type Rows = Sequence[dict[str, Any]]
 _RESCALE = "set each player's rewards between 0 and 1 by a factor and a constant, which keeps the equilibria"
 
 

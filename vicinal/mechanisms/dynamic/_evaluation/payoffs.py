@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameInput
     from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
 
-ActionProfile = tuple[int, ...]
+type ActionProfile = tuple[int, ...]
 
 
 def game_and_players(game: Game) -> tuple[TypedGame, tuple[str, ...]]:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 # The order in which the equilibrium search tries actions. There is one tuple of actions for each type of each
 # player. Symmetric players use the same tuples.
-AllowedSupports = tuple[tuple[int, ...], ...]
+type AllowedSupports = tuple[tuple[int, ...], ...]
 
 
 @dataclass(frozen=True, slots=True, eq=False)

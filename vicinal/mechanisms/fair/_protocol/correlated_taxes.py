@@ -22,7 +22,7 @@ from vicinal.mechanisms.fair._protocol.interim import (
     truthful_advantages,
 )
 
-TaxTable = tuple[float, ...]
+type TaxTable = tuple[float, ...]
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCE_TOLERANCE = 1e-9
 # The accuracy of the linear-programming solver, as a fraction of the highest value of a share.

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
     from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
 
-ConstraintRow = tuple[dict[int, float], float]
+type ConstraintRow = tuple[dict[int, float], float]
 # The maximum number of entries in a tax table. A table of this size easily fits in a message and takes about
 # a second to compute.
 MAX_TABLE_ENTRIES = 1 << 12

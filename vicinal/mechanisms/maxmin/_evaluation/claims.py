@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.mechanisms.maxmin._protocol.schema import MaxminResultData
 
-Reports = dict[str, dict[str, frozenset[str]]]
+type Reports = dict[str, dict[str, frozenset[str]]]
 
 
 def allocate_from_claims(game: Game, reports: Reports) -> dict[str, float]:

@@ -6,7 +6,7 @@ Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A 
 from collections import Counter
 from collections.abc import Collection, Mapping
 
-LinkSet = frozenset[str]
+type LinkSet = frozenset[str]
 
 
 def min_capacity_per_user(supplies: Mapping[str, float], reports: Collection[LinkSet]) -> float:

@@ -10,7 +10,7 @@ from vicinal.mechanisms.network._protocol.schema import name_route_nodes
 if TYPE_CHECKING:
     from vicinal.mechanisms.network._protocol.schema import FlowRoute
 
-Ends = tuple[str, str]
+type Ends = tuple[str, str]
 
 
 def list_edges(route: FlowRoute) -> Iterator[Ends]:

@@ -101,7 +101,7 @@ class PlayerResponses(Protocol):
         """Return the best response to the sum of the other players' bids."""
 
 
-ResponsesFactory = Callable[["MarketPlayer"], PlayerResponses]
+type ResponsesFactory = Callable[["MarketPlayer"], PlayerResponses]
 
 
 def build_player(own: MarketInput, market: MarketParameters) -> MarketPlayer:

@@ -173,7 +173,7 @@ class Supplier:
         return (self.capacity - s) * others / (r - self.capacity + s)
 
 
-MarketPlayer = Consumer | Supplier
+type MarketPlayer = Consumer | Supplier
 
 
 def payoff_of_bid(side: MarketPlayer, bid: float, others: float) -> float:

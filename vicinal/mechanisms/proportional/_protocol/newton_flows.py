@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from vicinal.mechanisms.proportional._protocol.roots import find_decreasing_root
 
-ByRoute = dict[int, float]  # maps a route's index to a flow, or to a change of it
+type ByRoute = dict[int, float]  # maps a route's index to a flow, or to a change of it
 
 # The method gives up after this many steps for each route. From a nearby start it needs a few in all.
 _MAX_STEPS_PER_ROUTE = 12

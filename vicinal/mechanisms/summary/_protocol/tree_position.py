@@ -11,9 +11,9 @@ from vicinal.node.protocol.shapes import IDS
 if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
-_Ids = tuple[AgentId, ...]
+type _Ids = tuple[AgentId, ...]
 # A ``TreePosition`` in a snapshot: the agent, its echo, its layout, and each neighbour with its layout.
-PackedPosition = tuple[AgentId, AgentId, _Ids, _Ids, tuple[tuple[AgentId, _Ids, _Ids], ...]]
+type PackedPosition = tuple[AgentId, AgentId, _Ids, _Ids, tuple[tuple[AgentId, _Ids, _Ids], ...]]
 
 
 @dataclass(frozen=True, slots=True)

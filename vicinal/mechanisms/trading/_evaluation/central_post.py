@@ -24,7 +24,7 @@ from vicinal.mechanisms.trading._protocol.price_rules import FREE_CAPACITY_MARGI
 if TYPE_CHECKING:
     from vicinal.mechanisms.trading._protocol.bids import BestBids
 
-BidProfile = dict[str, BidCosts]
+type BidProfile = dict[str, BidCosts]
 
 
 @dataclass(frozen=True, slots=True)

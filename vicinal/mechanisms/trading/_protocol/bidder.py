@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # A link's reply to its bidders has five fields: the next price, the price paid in this round, the combined
 # cost of all bids except the highest, the link's supply, and whether it granted all requests for free use.
-PriceReply = tuple[float, float, float, float, bool]
+type PriceReply = tuple[float, float, float, float, bool]
 _REPLIES_SHAPE = many(row(TEXT, AMOUNT, AMOUNT, AMOUNT, POSITIVE, FLAG))
 
 

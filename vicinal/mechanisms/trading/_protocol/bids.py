@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 Link = str
-BidCosts = dict[Link, float | None]
+type BidCosts = dict[Link, float | None]
 
 # What an agent spends to win a link on which nobody else bids money. Any positive amount would do.
 TOKEN_BID_COST = 1e-12

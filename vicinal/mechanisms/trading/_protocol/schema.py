@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 # A bid: the link, its cost (None to ask for free use), the amount that the bidder can afford, the bid's
 # weight, the bidder's previous amount and, if the rules have ``coefficients``, the link's units per job.
-LinkBid = tuple[str, float | None, float, float, float, *tuple[float, ...]]
-BidTerms = tuple[float | None, float, float, float, *tuple[float, ...]]  # without the link
+type LinkBid = tuple[str, float | None, float, float, float, *tuple[float, ...]]
+type BidTerms = tuple[float | None, float, float, float, *tuple[float, ...]]  # without the link
 # A link's name, followed by the five fields of its reply to the bidders.
-NamedPriceReply = tuple[str, float, float, float, float, bool]
+type NamedPriceReply = tuple[str, float, float, float, float, bool]
 
 
 class TradingStopping(TypedDict):

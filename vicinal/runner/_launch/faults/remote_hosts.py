@@ -17,7 +17,7 @@ from vicinal.interface.errors import format_name_list
 if TYPE_CHECKING:
     from vicinal._results.record.journal.events import RunEventLog
 
-ControlConnection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+type ControlConnection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class RemoteHosts:

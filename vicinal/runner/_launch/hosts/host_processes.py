@@ -34,7 +34,7 @@ MAX_SEND_BUFFER = 1 << 20
 # Seconds for which a host's imports are no stall. After that, the ordinary limit ends a host that hangs.
 MAX_START_SECONDS = 60.0
 
-ControlMessage = dict[str, Any]
+type ControlMessage = dict[str, Any]
 
 
 class HostProcesses:

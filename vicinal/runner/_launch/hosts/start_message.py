@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 
-Credentials = dict[str, str | None]  # user, password, client_id
+type Credentials = dict[str, str | None]  # user, password, client_id
 
 
 def tag_with_launch_id(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:

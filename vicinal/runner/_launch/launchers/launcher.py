@@ -27,7 +27,7 @@ _LINE_LIMIT = sys.maxsize  # a result may have any size
 _READ_BYTES = 1 << 16
 _POLL_SECONDS = 0.005
 
-ControlMessage = dict[str, Any]
+type ControlMessage = dict[str, Any]
 
 
 class HostObserver(Protocol):

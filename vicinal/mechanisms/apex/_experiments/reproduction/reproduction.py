@@ -32,7 +32,7 @@ MEASUREMENTS_FILE, FIGURE_FILE = "measured.json", "distances.png"
 # instance, so it is only approximate.
 REFERENCE_SLACK = 1.1
 
-Rows = list[dict[str, Any]]
+type Rows = list[dict[str, Any]]
 
 
 class ApexReproduction:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 # How an automaton is unrolled: the distance within which beliefs are merged, and the number of states after
 # which all are merged that rule out the same types.
-Merging = tuple[float, int]
+type Merging = tuple[float, int]
 EXACT_MERGING = (automata.SAME_BELIEF, 320)
 FINE_MERGING = (1e-6, 80)
 # There is one start from damped best responses for each of these.

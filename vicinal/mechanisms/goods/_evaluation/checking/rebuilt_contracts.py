@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
-MessageProfile = dict[str, "Matrix"]
+type MessageProfile = dict[str, "Matrix"]
 
 
 @dataclass(frozen=True, slots=True)

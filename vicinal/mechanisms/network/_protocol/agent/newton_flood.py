@@ -10,7 +10,7 @@ from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.shapes import exactly, many, reals, row
 
 Numbers = tuple[float, ...]
-PackedSummary = tuple[object, ...]
+type PackedSummary = tuple[object, ...]
 
 
 def flood_newton_inputs(

@@ -37,7 +37,7 @@ UNPROVABLE = 0.5
 # tolerance applies to net taxes, which are smaller than the payments.
 MAX_UNREFUNDED_FRACTION = 1e-11
 
-ProgressState = tuple[float, int, bool, float, int]
+type ProgressState = tuple[float, int, bool, float, int]
 
 
 class ProgressMonitor:

@@ -33,7 +33,7 @@ ABSENT_AGENT_CODE = 2.0
 _MAX_FLOODED_MEMBERS = 32
 
 # An ``ExchangePlan`` in a snapshot: its reach, the agent's position in the tree of each link, and its height.
-PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
+type PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
 
 
 class LinkUsersUnreachable(VicinalError):

@@ -76,7 +76,7 @@ class RowSums:
 
 # The input from which the linear mechanism computes taxes: all agents' demands and prices, by constraint or
 # group. For a constraint, their totals may be given instead.
-ConstraintTablesOrSums = Mapping[str, "Table | RowSums"]
+type ConstraintTablesOrSums = Mapping[str, "Table | RowSums"]
 
 
 def constraint_sums_from_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:

@@ -27,7 +27,9 @@ from vicinal.mechanisms.network._protocol.prices.receiver_prices import extrapol
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
-OffsetState = tuple[tuple[float, ...], tuple[float, ...], float, float, float, int, tuple[float, ...] | None]
+type OffsetState = tuple[
+    tuple[float, ...], tuple[float, ...], float, float, float, int, tuple[float, ...] | None
+]
 
 
 class OffsetPrices:

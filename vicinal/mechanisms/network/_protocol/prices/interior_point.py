@@ -24,7 +24,7 @@ STEP_TO_BOUNDARY = 0.995
 # The solver's variables, as six lists: receiver rates, multicast group rates, slack variables of the receiver
 # constraints, prices of those constraints, slack variables of the links, and link prices. See
 # ``InteriorPointSolver``.
-Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
+type Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
 
 
 @dataclass(frozen=True, slots=True)

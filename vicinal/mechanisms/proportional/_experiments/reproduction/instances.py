@@ -14,7 +14,7 @@ import numpy as np
 
 from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import worst_case_supply_and_price
 
-Own = dict[str, Any]
+type Own = dict[str, Any]
 RESOURCE_AGENT_ID = "market"
 
 
