@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import batched
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import format_name_list
@@ -25,11 +26,10 @@ async def subscribe_in_batches(
         NotPermitted: naming the filters that the broker refused.
     """
     size = transport._filters_per_packet or max(1, len(topics))
-    batches = [topics[first : first + size] for first in range(0, len(topics), size)]
+    batches = map(list, batched(topics, size, strict=False))
     codes: list[int] = []
-    for first in range(0, len(batches), MAX_PENDING_SUBSCRIBES):
-        window = map(send, batches[first : first + MAX_PENDING_SUBSCRIBES])
-        for answer in await asyncio.gather(*window, return_exceptions=True):
+    for window in batched(batches, MAX_PENDING_SUBSCRIBES, strict=False):
+        for answer in await asyncio.gather(*map(send, window), return_exceptions=True):
             if isinstance(answer, BaseException):
                 raise answer
             codes += answer

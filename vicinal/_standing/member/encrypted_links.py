@@ -16,6 +16,7 @@ apart; network files refuse equivalent keys instead.
 """
 
 from collections.abc import Callable
+from itertools import batched
 from typing import TYPE_CHECKING
 
 from cryptography.exceptions import InvalidTag
@@ -58,10 +59,10 @@ class EncryptedLinks:
     def encrypt(self, topic: str, payload: bytes) -> list[bytes]:
         """Return the payloads to publish instead. There are several if one would be too large."""
         readers, envelopes = self._readers[topic], []
-        batch = max(1, SIZE_LIMIT // (len(payload) + _BYTES_PER_READER))
-        for first in range(0, len(readers), batch):
+        size = max(1, SIZE_LIMIT // (len(payload) + _BYTES_PER_READER))
+        for batch in batched(readers, size, strict=False):
             ciphertexts = {}
-            for reader in readers[first : first + batch]:
+            for reader in batch:
                 nonce = self._random_bytes(_NONCE_BYTES)
                 ciphertexts[reader] = nonce + self._ciphers[reader].encrypt(nonce, payload, topic.encode())
             envelopes.append(message_formats.pack_encrypted(ciphertexts))

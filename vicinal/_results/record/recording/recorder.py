@@ -36,6 +36,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass, fields
+from itertools import batched
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -289,10 +290,8 @@ class _RecorderSession:
         await asyncio.to_thread(self.writer.write, batches)
         if counts is not None:
             await asyncio.to_thread(self._save_ledger, counts | {"chunks": self.writer.next_number})
-        for start in range(0, len(acknowledgements), ACKNOWLEDGEMENTS_PER_LINE):
-            self.report(
-                {"event": "recorded", "marks": acknowledgements[start : start + ACKNOWLEDGEMENTS_PER_LINE]}
-            )
+        for marks in batched(acknowledgements, ACKNOWLEDGEMENTS_PER_LINE, strict=False):
+            self.report({"event": "recorded", "marks": list(marks)})
 
     def _save_ledger(self, counts: Mapping[str, Any]) -> None:
         assert self._ledger_file is not None

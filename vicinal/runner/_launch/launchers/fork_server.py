@@ -11,6 +11,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import batched
 
 from vicinal._caller.threads.hidden_interrupts import defer_interrupts
 from vicinal.runner._launch.launchers import launcher
@@ -88,9 +89,7 @@ class ForkServer:
         socket down if only an unread message refers to it.
         """
         self._in_flight.update(hosts)
-        entries = list(hosts.items())
-        for first in range(0, len(entries), _SOCKETS_PER_MESSAGE):
-            batch = entries[first : first + _SOCKETS_PER_MESSAGE]
+        for batch in batched(hosts.items(), _SOCKETS_PER_MESSAGE, strict=False):
             numbers = "".join(f"{host}\n" for host, _ in batch).encode()
             # Ignore a broken connection, because the task that reads this socket reports the fork server's
             # exit.
