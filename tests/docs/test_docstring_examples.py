@@ -8,6 +8,7 @@ import pytest
 
 import vicinal
 from vicinal import agents
+from vicinal._base.annotations import read_signature
 from vicinal._caller.request.keywords import OptionKeywords
 
 EXPORTED = [
@@ -45,7 +46,7 @@ def list_entries(target, heading):
 
 
 def list_parameters(target):
-    return {name for name in inspect.signature(target).parameters if not name.startswith("_")}
+    return {name for name in read_signature(target).parameters if not name.startswith("_")}
 
 
 @pytest.mark.parametrize("name", [*FUNCTIONS, "vicinal.Simulation"])

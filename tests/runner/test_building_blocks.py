@@ -8,6 +8,7 @@ import networkx as nx
 import pytest
 
 import vicinal.mechanisms
+from vicinal._base.annotations import read_signature
 from vicinal.mechanisms import Say, shapes, survey, together, until_all_return
 from vicinal.node import consensus
 from vicinal.node.consensus import (
@@ -93,7 +94,7 @@ def list_building_blocks():
     ):
         for name in getattr(module, "__all__", vars(module)):
             member = getattr(module, name)
-            returns = member.__annotations__.get("return", "") if inspect.isfunction(member) else ""
+            returns = read_signature(member).return_annotation if inspect.isfunction(member) else ""
             if name[0] != "_" and str(returns).startswith(("Generator[Say", "Protocol")):
                 yield member.__name__
 

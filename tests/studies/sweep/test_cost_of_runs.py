@@ -158,7 +158,10 @@ def test_a_scenario_with_an_expected_answer_is_freed_at_once(load, without_colle
 def test_a_large_graph_is_freed_before_the_next_is_built(load, without_collector, monkeypatch):
     monkeypatch.setattr(last_graph, "_LARGE_GRAPH_EDGES", 4)
     with use_snapshot():
-        view = weakref.ref(load().graph.edges._graph)  # the graph and its view form a cycle
+        graph = load().graph
+        graph.itself = graph  # a cycle, such as some of networkx's cached views form
+        view = weakref.ref(graph)
+        del graph
         load("topology.edges=[[0, 1]]")
     assert view() is None
 
