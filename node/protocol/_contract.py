@@ -19,7 +19,10 @@ _SHORT.maxstring = _SHORT.maxother = 60
 
 
 def format_round(agent: str, round_: int, kind: str = "") -> str:
-    """Return the place of an error in a run, such as "agent a, round 3 (average)"."""
+    """Return the place of an error in a run, such as "agent a, round 3 (average)".
+
+    Code belongs to the round of the message that it leads up to.
+    """
     if kind == ANY_KIND:
         return f"the world, round {round_}"
     if is_settling(kind):

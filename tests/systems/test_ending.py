@@ -91,7 +91,7 @@ def test_sys_exit_names_the_agent_and_its_line(writer, mode):
     program = start(writer, *mode, "--set=mechanism.rules.how=exit")
     assert program.wait(traceback=True) == 1
     error = program.err.splitlines()[-1]
-    assert error.startswith("vicinal: agent b, round 3: SystemExit: no such column")
+    assert error.startswith("vicinal: agent b, round 4: SystemExit: no such column")
     assert line_of("sys.exit(") in error
     assert "asyncio" not in program.err
     assert_whole(writer)

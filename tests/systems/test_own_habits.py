@@ -45,7 +45,7 @@ def test_a_wrapper_of_standard_output_does_not_close_standard_error(wrapper):
     options = ("--quiet", "--json", "--lockstep", "--set=mechanism.rules.divisor=0")
     program = wrapper.start("vicinal", "run", "s.toml", *options)
     assert program.wait(traceback=True) == 1
-    assert "vicinal: agent a, round 0: ZeroDivisionError" in program.err
+    assert "vicinal: agent a, round 1: ZeroDivisionError" in program.err
 
 
 WORKER = """

@@ -102,7 +102,7 @@ class _LoopMembers(BlockMembers):
             except StopIteration as stop:
                 results[i] = stop.value
             except (Exception, SystemExit) as error:
-                error.add_note(format_round(i, self._round, kind))
+                error.add_note(format_round(i, self._round + 1, kind))
                 raise
         self._island.mail.clear()
         self._round += 1
@@ -175,7 +175,7 @@ class _WorldMembers(_LoopMembers):
         try:
             self._says[WORLD] = protocol.send(None)
         except (Exception, SystemExit) as error:
-            error.add_note(format_round(WORLD, self._round, ANY_KIND))
+            error.add_note(format_round(WORLD, self._round + 1, ANY_KIND))
             raise
         mail.clear()
         self._round += 1

@@ -101,7 +101,7 @@ def error_of_run(tmp_path, agent, **arguments):
     ("protocol", "culprit", "text"),
     [
         (forgets_say, forgets_say, "round 0: TypeError: forgets_say yielded 1.0; expected Say(...)"),
-        (forgets_say_later, forgets_say_later, "round 0 (first): TypeError: forgets_say_later yielded None"),
+        (forgets_say_later, forgets_say_later, "round 1 (first): TypeError: forgets_say_later yielded None"),
         (forgets_from, forgets_from, "run another protocol with `yield from`"),
         (forgets_brackets, forgets_brackets, "expected Say(...)"),
         (names_one_receiver, names_one_receiver, "Say(to='b'); expected to={neighbour: message}"),

@@ -217,7 +217,7 @@ def test_a_protocol_that_raises_is_reported_with_agent_round_and_cause():
     wire = Wire(make=broken)
     wire.start()
     wire.message("a", 0, 1.0, kind="fine")
-    with pytest.raises(AgentError, match=r"agent b, round 0 \(fine\): ZeroDivisionError: no luck"):
+    with pytest.raises(AgentError, match=r"agent b, round 1 \(fine\): ZeroDivisionError: no luck"):
         wire.message("c", 0, 1.0, kind="fine")
 
 

@@ -96,7 +96,7 @@ def test_agents_may_all_return_without_a_message():
 
 @pytest.mark.parametrize("before", [[], [Say()]])
 def test_an_agent_that_yields_no_message_is_named(before):
-    with pytest.raises(TypeError, match="agent b, round 0"):
+    with pytest.raises(TypeError, match=f"agent b, round {len(before)}"):
         run({"a": script(Say(), Say()), "b": script(*before, 3.0)}, PAIR)
 
 

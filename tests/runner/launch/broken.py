@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def raises(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Raise in round 7 at agent a03. The other agents never stop."""
+    """Raise in round 8 at agent a03. The other agents never stop."""
     round_ = 0
     while True:
         yield Say(0.0, kind="doomed")

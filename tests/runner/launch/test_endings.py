@@ -298,7 +298,7 @@ def broken(monkeypatch, tmp_path):
 @pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("hosts", [None, 2])
 async def test_failing_protocol_is_named_with_agent_round_and_cause(broken, hosts):
-    with pytest.raises(RunFailed, match=r"agent a03, round 7 \(doomed\): ArithmeticError: the till does not"):
+    with pytest.raises(RunFailed, match=r"agent a03, round 8 \(doomed\): ArithmeticError: the till does not"):
         await broken("raises", hosts)
 
 

@@ -90,7 +90,7 @@ def test_what_a_protocol_raises_ends_the_run_and_names_agent_and_round():
             raise ZeroDivisionError("a number of mine")
         yield Say(2, kind="two")
 
-    with pytest.raises(RunFailed, match="agent a07, round 0 \\(one\\): ZeroDivisionError: a number of mine"):
+    with pytest.raises(RunFailed, match="agent a07, round 1 \\(one\\): ZeroDivisionError: a number of mine"):
         run_scenario_in_lockstep(parts, protocol=protocol)
 
 

@@ -72,7 +72,7 @@ def test_a_member_that_never_yields_is_named_with_its_line(monkeypatch, tmp_path
     options = {"private": {"a": "", "b": "sleeps", "c": "", "d": ""}, "rules": {"folder": str(tmp_path)}}
     options |= {"hosts": 2, "overrides": GROUPS | {"record.every": 0}, "out": tmp_path / "run"}
     with pytest.raises(
-        vicinal.RunFailed, match=r"^agent b, round 0: StepTimeout: .*group_protocols.py, line"
+        vicinal.RunFailed, match=r"^agent b, round 1: StepTimeout: .*group_protocols.py, line"
     ):
         vicinal.run(nx.path_graph("abcd"), group_protocols.misbehave, **options)
 
