@@ -8,11 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal._base.user_errors import report_unwritable
 from vicinal._explore.scheduling.audit import needs_audit
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal._results.record.journal.run_trace import SOCKETS_NOT_SHOWN, RunTrace
-from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal._show.data_frame import choose_frame_library
 from vicinal._show.graph_layout import lay_out_graph
 from vicinal._show.message_table import announce_saved_messages, build_message_frame, list_messages
@@ -51,8 +49,11 @@ def save_failure_page(failure: Failure, file: str | os.PathLike[str]) -> None:
     announce_saved_messages(Path(file))
 
 
-def write_failure_page(failure: Failure, file: Path) -> None:
-    """Write the page of a failure from its own trace, or from a replay if it has no whole one."""
+def write_failure_page(failure: Failure, file: Path, test: str = "") -> None:
+    """Write the page of a failure from its own trace, or from a replay if it has no whole one.
+
+    Its title begins with the name of the ``test`` that has failed, if there is one.
+    """
     run = failure._traced
     trace = None if run is None else _read_trace(run)
     if (trace is None or trace.cut is not None) and (repeated := _repeat_with_trace(failure)) is not None:
@@ -61,7 +62,7 @@ def write_failure_page(failure: Failure, file: Path) -> None:
         _keep_part_with_cause(trace, failure)
     if run is None or trace is None:
         raise UserError(f"save_page: {_explain_missing_trace(failure)}")
-    _write_page(run, trace, file, failure)
+    _write_page(replace(run, title=f"{test}: {run.title}") if test else run, trace, file, failure)
 
 
 def _keep_part_with_cause(trace: RunTrace, failure: Failure) -> None:
@@ -111,7 +112,8 @@ def _read_trace(run: TracedRun) -> RunTrace:
 
 
 def _write_page(run: TracedRun, trace: RunTrace, file: Path, failure: Failure | None = None) -> None:
-    from vicinal._show.page.html_export import render_html
+    from vicinal._show.page.html_export import render_html, write_page
+    from vicinal._show.page.machine_paths import hide_folders
     from vicinal._show.page.watch import describe_drawing, to_page_data
 
     agents = list(run.nodes)
@@ -119,7 +121,7 @@ def _write_page(run: TracedRun, trace: RunTrace, file: Path, failure: Failure | 
     graph = nx.DiGraph({i: list(senders) for i, senders in run.senders.items()})
     links = [[index[i], index[j]] for i, j in graph.edges]
     description = {
-        "title": run.title,
+        "title": hide_folders(run.title),
         "ids": agents,
         "nodes": [str(node) for node in run.nodes.values()],
         "labels": {},
@@ -132,7 +134,5 @@ def _write_page(run: TracedRun, trace: RunTrace, file: Path, failure: Failure | 
     data = to_page_data(trace)
     if failure is not None:
         time, failed_agent = failure._cause or (failure.time, None)
-        data |= {"failure": failure._verdict, "failed_at": time, "failed_agent": failed_agent}
-    html = render_html({"run": description, "trace": data})
-    with report_unwritable(file):
-        write_file_atomically(file, html.encode())
+        data |= {"failure": hide_folders(failure._verdict), "failed_at": time, "failed_agent": failed_agent}
+    write_page(render_html({"run": description, "trace": data}), file)

@@ -6,8 +6,8 @@ import re
 from importlib import resources
 from typing import TYPE_CHECKING
 
-from vicinal._base.system.atomic_files import replace_atomically
 from vicinal._base.user_errors import report_unwritable
+from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal._show.page import scene
 from vicinal._show.page.event_stream import encode_frames, initial_page_data
 from vicinal._show.page.run_follower import RunFollower
@@ -71,8 +71,24 @@ def save_page(run_dir: Path, file: Path) -> None:
     follower.open()
     if follower.live:
         raise UserError(f"{run_dir}: the run is still in progress; save it when it has finished")
-    with report_unwritable(file), replace_atomically(file) as temporary:
-        temporary.write_text(render_standalone_html(follower), encoding="utf-8")
+    write_page(render_standalone_html(follower), file)
+
+
+def write_page(html: str, file: Path) -> None:
+    """Write a page's file. Raise ``UserError`` if that fails, or if a run could take the file for its own."""
+    with report_unwritable(file):
+        target = file.resolve()
+        run_dir = next(filter(_is_run_directory, target.parents), None)
+        if run_dir is not None and target.suffix.lower() not in (".html", ".htm"):
+            raise UserError(
+                f"{file}: lies in the run directory {run_dir.name}, whose files a page must not replace; "
+                "choose a name that ends in .html"
+            )
+        write_file_atomically(file, html.encode())
+
+
+def _is_run_directory(folder: Path) -> bool:
+    return (folder / "meta.json").is_file() and (folder / "resolved.json").is_file()
 
 
 def render_standalone_html(follower: RunFollower) -> str:

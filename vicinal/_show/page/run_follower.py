@@ -34,6 +34,7 @@ from vicinal._show.page import result_summary
 from vicinal._show.page import scene as scenes
 from vicinal._show.page.final_texts import list_final_texts
 from vicinal._show.page.frames import FrameBuffer
+from vicinal._show.page.machine_paths import hide_folders
 from vicinal._show.page.watch import (
     STALE_RECORDS,
     TraceFeed,
@@ -71,6 +72,8 @@ _CATCH_UP_SECONDS = 3.0
 MAX_CONNECTION_LOSSES = 5
 # A connection that lasts fewer seconds than this is unstable.
 STABLE_CONNECTION_SECONDS = 5.0
+# The parts of a result's summary that may quote an error, or name a file.
+_REPORTS_OF_RESULT = ("details", "notices", "text", "checks", "groups")
 # One-character codes for the agent states sent to the browser.
 UNKNOWN = "-"
 JOINING = "j"
@@ -158,7 +161,9 @@ class RunFollower:
         self.absences = find_absent_agents(self.scene.loaded, self.scene.run_dir if self.result else None)
         if "series" in self.scene.meta and (series := read_series(self.scene.run_dir)):
             setbacks = series.describe_setbacks() or "all seeds have passed"
-            self._series_note = f"This is seed {self.scene.meta['seed']} of a series; {setbacks}"
+            self._series_note = (
+                f"This is seed {self.scene.meta['seed']} of a series; {hide_folders(setbacks)}"
+            )
         if outcome is not None and self.scene.loaded._has_async_agents:
             nodes = self.scene.loaded.nodes
             self._diagram = [
@@ -167,7 +172,7 @@ class RunFollower:
                     kind,
                     i and name_agent(i, nodes),
                     j and name_agent(j, nodes),
-                    name_agents_in_event(kind, i, text, nodes),
+                    name_agents_in_event(kind, i, text if j else hide_folders(text), nodes),
                 )
                 for at, kind, i, j, text in read_diagram(self.scene.run_dir)
             ]
@@ -184,7 +189,7 @@ class RunFollower:
         summary["notices"] += filter(None, missing)
         if charts := result.family.list_period_charts(loaded.game(), result):
             summary["charts"] = [asdict(chart) for chart in charts]
-        return summary
+        return summary | {key: hide_folders(summary[key]) for key in _REPORTS_OF_RESULT}
 
     def _create_frame_buffer(self) -> FrameBuffer:
         """Create an empty buffer for this run's downsampled measurements."""
@@ -292,7 +297,9 @@ class RunFollower:
         if began is None or not self.scene.loaded._has_async_agents:
             return
         seconds = time.time() - began if self.live else (self.outcome or {}).get("seconds") or 0.0
-        self.frames.add_blank_time(began, max([seconds, *(event["time"] - began for event in self.events)]))
+        seconds = max([seconds, *(event["time"] - began for event in self.events)])
+        if seconds or self.result is not None:  # or else the agents' time is unknown
+            self.frames.add_blank_time(began, seconds)
 
     def _load_world(self, rows: record.Record) -> None:
         if self._world_frames is not None:
@@ -377,11 +384,11 @@ class RunFollower:
         events = []
         for event in sorted(journal.read_events(self.scene.run_dir), key=lambda event: event["time"]):
             indices = [self._index_of[agent] for agent in event["agents"] if agent in self._index_of]
-            events.append({**event, "agents": indices})
+            events.append({**event, "agents": indices, "text": hide_folders(event["text"])})
             if "links" in event or "groups" in event:
                 events[-1]["links"] = self._index_links(event)
             if nodes := self.scene.loaded.nodes:
-                events[-1]["text"] = name_agents_in(event["text"], nodes)
+                events[-1]["text"] = name_agents_in(events[-1]["text"], nodes)
         return events
 
     def _index_links(self, event: dict[str, Any]) -> list[list[int]]:
@@ -487,7 +494,7 @@ class RunFollower:
             "connected": self.connected,
             "states": "".join(self.states),
             "events": self.events,
-            "outcome": _shown_outcome(self.outcome),
+            "outcome": hide_folders(_shown_outcome(self.outcome)),
             **({"tolerance": find_curve_tolerance(self.result)} if self.result is not None else {}),
             "verdict": self._result_summary or None,
             **({"seeds": self._series_note} if self._series_note else {}),
@@ -535,6 +542,7 @@ _SHOWN_RESULT_FIELDS = (
     "error",
     "failed",
     "interrupted",
+    "wall_seconds",
     "contraction_bound",
     "observed_rate",
     "diameter",

@@ -269,19 +269,23 @@ def read_live_info(run_dir: Path) -> dict[str, Any] | None:
 def read_stored_outcome(run_dir: Path) -> dict[str, Any] | None:
     """Return the stored result, ``{"failed": text}`` for a failed run, or None if neither file exists.
 
-    A run that has failed because it was stopped also has ``interrupted``.
+    A run that has failed because it was stopped also has ``interrupted``, and one that has failed while its
+    agents ran has ``wall_seconds``.
+
+    Raises:
+        UserError: if the file is damaged. It is written at once, so no run is still writing it.
     """
     for name in ("result.json", "failed.json"):
         try:
             stored: dict[str, Any] = json.loads((run_dir / name).read_bytes())
-        except FileNotFoundError, ValueError:
-            continue  # the file is missing or still being written
+        except FileNotFoundError:
+            continue
+        except ValueError as error:
+            raise UserError(f"{run_dir / name}: damaged ({error}); restore it, or repeat the run") from None
         if name == "result.json":
             return stored
-        return {
-            "failed": str(stored.get("error")),
-            **({"interrupted": True} if stored.get("interrupted") else {}),
-        }
+        details = {key: stored[key] for key in ("interrupted", "wall_seconds") if stored.get(key)}
+        return {"failed": str(stored.get("error")), **details}
     return None
 
 

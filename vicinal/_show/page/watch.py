@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._results.record.journal.run_trace import RunTrace
 from vicinal._results.record.run_files.final_reports import read_final_reports
 from vicinal._show.graph_layout import read_given_positions
+from vicinal._show.page.machine_paths import hide_folders
 from vicinal.errors import UserError
 from vicinal.node._driver.trace_text import describe
 from vicinal.node._user_code.attribute_values import unpack_attribute
@@ -111,7 +112,9 @@ def list_early_returns(run_dir: Path, loaded: LoadedScenario) -> list[tuple[int,
 def to_page_data(trace: RunTrace, kept: int = 0) -> dict[str, object]:
     """Return a trace without its first ``kept`` events, and with the user's nodes in the texts of faults."""
     events = [
-        [*event[:5], name_agents_in(event[5], trace.nodes), *event[6:]] if event[3] == "fault" else event
+        [*event[:5], hide_folders(name_agents_in(event[5], trace.nodes)), *event[6:]]
+        if event[3] == "fault"
+        else event
         for event in trace.events[kept:]
     ]
     return trace.as_dict() | {"events": events, "kept": kept, "cut": trace.cut is not None}

@@ -56,16 +56,16 @@ class _FailurePages:
         for number, failure in enumerate(_find_failures(call.excinfo.value, set())):
             # Tests in different files share names, and parameters may differ only in what a name drops.
             checksum = zlib.crc32(f"{item.nodeid!r} {call.when} {number}".encode())
-            lines.append(self._save(failure, self._folder / f"{name}-{checksum:08x}.html"))
+            lines.append(self._save(failure, item.name, self._folder / f"{name}-{checksum:08x}.html"))
         setattr(report, _PAGES, lines)
 
-    def _save(self, failure: Failure, file: Path) -> str:
+    def _save(self, failure: Failure, test: str, file: Path) -> str:
         """Save a page while the test's fixtures are still in place. Return its path, or why there is none."""
         from vicinal._explore.trace_page import write_failure_page
 
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
-            write_failure_page(failure, file)
+            write_failure_page(failure, file, test)
         except (
             Exception,
             pytest.fail.Exception,

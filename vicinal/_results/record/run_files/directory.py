@@ -158,6 +158,7 @@ def record_failure_on_error(
 
     A ``UserError`` removes the run directory instead, unless it ``has_data``.
     """
+    began = time.monotonic()
     try:
         yield
     except UserError:
@@ -174,7 +175,10 @@ def record_failure_on_error(
             reason = "; ".join(["interrupted by Ctrl-C, a signal or cancellation", *notes])
         if isinstance(error, AsyncRunFailed):
             write_diagram(directory, error.events, warn)
-        write_failure(directory, reason, warn, find_traceback(error), interrupted=interrupted)
+        seconds = time.monotonic() - began
+        write_failure(
+            directory, reason, warn, find_traceback(error), interrupted=interrupted, wall_seconds=seconds
+        )
         raise
 
 
@@ -185,9 +189,12 @@ def write_failure(
     traceback: str = "",
     *,
     interrupted: bool = False,
+    wall_seconds: float | None = None,
 ) -> None:
     """Write ``failed.json``. If that fails too, only warn, so that the run's own error is not masked."""
-    failure = {"error": reason, "interrupted": interrupted}
+    failure: dict[str, object] = {"error": reason, "interrupted": interrupted}
+    if wall_seconds is not None:
+        failure["wall_seconds"] = wall_seconds
     try:
         write_json(directory / "failed.json", failure | ({"traceback": traceback} if traceback else {}))
     except OSError as error:

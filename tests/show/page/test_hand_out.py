@@ -1,0 +1,130 @@
+"""Test that a saved page holds no path of the machine, and replaces no file of a run."""
+
+import asyncio
+import shutil
+from pathlib import Path
+
+import pytest
+
+import vicinal
+from vicinal._cli.entry_point import main
+from vicinal._show.page.machine_paths import hide_folders
+
+HERE = Path(__file__).resolve().parent
+
+
+def read_missing_file(config):
+    yield vicinal.Say("/usr/bin")
+    (HERE / "my data" / "prices.csv").read_text()
+
+
+async def raise_at_once(node):
+    node.broadcast("hello")
+    await asyncio.sleep(0.1)
+    raise KeyError("door")
+
+
+async def wait_for_ever(node):
+    node.state["ready"] = False
+    node.broadcast("hello")
+    await asyncio.Event().wait()
+
+
+def all_ready(snapshot):
+    return all(state["ready"] for state in snapshot.states.values())
+
+
+def save_failed_run(agent, **options):
+    with pytest.raises(vicinal.RunFailed, match=Path(__file__).name):
+        vicinal.run([(0, 1)], agent, virtual=True, trace=True, out="run", **options)
+    assert main(["page", "run", "--save", "page.html"]) == 0
+
+
+def save_counterexample():
+    with pytest.raises(vicinal.Failure, match=Path(__file__).name) as caught:
+        vicinal.search([(0, 1)], wait_for_ever, seeds=range(1), duration=1, eventually=[all_ready])
+    caught.value.save_page("page.html")
+
+
+def save_failed_check():
+    options = {"duration": 1, "eventually": [all_ready], "virtual": True, "trace": True, "out": "run"}
+    with pytest.raises(vicinal.Failure, match=Path(__file__).name):
+        vicinal.run([(0, 1)], wait_for_ever, **options)
+    assert main(["page", "run", "--save", "page.html"]) == 0
+
+
+SAVERS = {
+    "rounds": lambda: save_failed_run(read_missing_file),
+    "async": lambda: save_failed_run(raise_at_once, duration=1),
+    "counterexample": save_counterexample,
+    "failed check": save_failed_check,
+}
+
+
+@pytest.fixture(autouse=True)
+def _use_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("case", SAVERS)
+def test_a_saved_page_names_a_file_but_no_folder(case, tmp_path):
+    SAVERS[case]()
+    page = Path("page.html").read_text("utf-8")
+    assert f"({Path(__file__).name}, line " in page
+    for folder in (HERE.parents[2], tmp_path):
+        assert f"{folder}/" not in page
+    if case == "rounds":
+        assert "prices.csv" in page
+        assert "/usr/bin" in page  # a message stays as it is
+
+
+@pytest.mark.browser
+@pytest.mark.extended("drives a browser")
+def test_a_saved_picture_names_no_folder(eyes):
+    SAVERS["rounds"]()
+    eyes.open(Path("page.html").resolve().as_uri())
+    with eyes.page.expect_download() as download:
+        eyes.page.click(".save")
+    picture = Path(download.value.path()).read_text("utf-8")
+    assert "FileNotFoundError" in picture
+    assert f"{HERE.parents[2]}/" not in picture
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("oops (/gone/a (copy)/my file.py, line 3)", "oops (my file.py, line 3)"),
+        (r"oops (C:\Users\Ann Lee\lock.py, line 3)", "oops (lock.py, line 3)"),
+        ("GET (/api/users) failed (/gone/a.py, line 3)", "GET (/api/users) failed (a.py, line 3)"),
+        ("No such file: 'HERE/my data/prices.csv'", "No such file: '…/prices.csv'"),
+        ("HERE/my runs/first: no record; see it", "…/first: no record; see it"),
+        ("KeyError: '/api/users needs HERE/key'", "KeyError: '/api/users needs …/key'"),
+        ("oops (HERE/ann…", "oops (…"),
+        ("1/2 of 3 / 4 at mqtt://host/usr/lib (cell In[2], line 1)", None),
+    ],
+)
+def test_only_the_folders_of_paths_are_hidden(text, expected):
+    assert hide_folders({"report": [text.replace("HERE", str(HERE)), 1]}) == {"report": [expected or text, 1]}
+
+
+@pytest.mark.parametrize("name", ["meta.json", "failed.json", "telemetry/part-1.parquet", "../link"])
+def test_a_page_replaces_no_file_of_any_run(name, recorded, capsys):
+    other = shutil.copytree(recorded, Path("other"))
+    Path("link").symlink_to(other / "result.json")
+    assert main(["page", str(recorded), "--save", str(other / name)]) == 2
+    assert "choose a name that ends in .html" in capsys.readouterr().err
+    assert vicinal.open_run(other).passed
+
+
+def test_a_page_may_replace_a_page_in_a_run(recorded):
+    run_dir = shutil.copytree(recorded, Path("run"))
+    (run_dir / "page.html").write_text("earlier")
+    vicinal.open_run(run_dir).save_page(run_dir / "page.html")
+    assert "<html" in (run_dir / "page.html").read_text("utf-8")
+
+
+def test_a_result_that_is_cut_off_is_called_damaged(recorded, capsys):
+    file = shutil.copytree(recorded, Path("run")) / "result.json"
+    file.write_bytes(file.read_bytes()[:100])
+    assert main(["page", "run", "--save", "page.html"]) == 2
+    assert "result.json: damaged" in capsys.readouterr().err
