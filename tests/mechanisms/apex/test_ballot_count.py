@@ -43,6 +43,8 @@ CHOICES = "Lake,Hill,Town\nHill,Lake,Town\nLake,Town,Hill\nHill,Town,Lake\nLake,
         (CHOICES, "--columns Lake Hill Town --cells choices"),
         (CHOICES, "--names none --columns Lake Hill Town --cells choices"),
         ("Ada,Lake,Zoo\nBen,Hill,Lake\nCem,Lake,Hill\n", "--names Ada --columns Lake Zoo --cells choices"),
+        ("Lake,Hill\nHill,Town\nTown,Zoo\n", ""),
+        ("101,Lake\n102,Lake\n103,Hill\n104,Hill\n", "--cells choices"),
         ("Ada,Lake\nBen,Hill\nCem,lake\n", ""),
         ("Ada;Lake,Hill\nBen;Hill,Lake\nCem;Hill,Lake\n", "--cells ranks"),
         ("2,1,3\n3,1,2\n1,2,3\n", "--cells ranks"),
@@ -67,7 +69,8 @@ def test_with_the_advised_header_all_ballots_count():
     ("text", "options", "expected"),
     [
         ("Name,1,2,3\nAda,2,1,3\nBen,3,1,2\n", "--cells ranks", {"1": 0.5, "2": 2, "3": 0.5}),
-        ("Flat,1,2,3\nA,2,1,3\nB,3,1,2\n", "--names Flat --cells ranks", {"1": 0.5, "2": 2, "3": 0.5}),
+        ("Who,1,2,3\nAda,2,1,3\nBen,3,1,2\n", "--cells ranks", {"1": 0.5, "2": 2, "3": 0.5}),
+        ("Desk,1,2,3\nA,2,1,3\nB,3,1,2\n", "--names Desk --cells ranks", {"1": 0.5, "2": 2, "3": 0.5}),
         (",1,2\nAda,5,1\nBen,2,2\n", "--cells scores", {"1": 7, "2": 3}),
         ("2027,2028\n5,1\n2,2\n", "", {"2027": 7, "2028": 3}),
         ("0,1\n0.5,1.5\n0.25,2\n", "", {"0": 0.75, "1": 3.5}),
@@ -101,6 +104,13 @@ def test_a_misspelt_heading_of_a_rank_is_named(headings, wrong):
     ):
         load(text)
     assert tally(text, f"{columns} --cells choices") == tally(f"Name,Pref1,Pref2,Pref3{RANKED}")
+
+
+def test_a_second_choice_needs_a_first_but_a_question_may_mention_a_number():
+    rows = "\nAda,Lake,Hill\nBen,Lake,Town\n"
+    with pytest.raises(UserError, match='choice 1, which may be under "Favourite"'):
+        load(f"Name,Favourite,Second choice{rows}")
+    assert tally(f"Name,Home,Week 2 choice{rows}") == {"Hill": 1, "Town": 1}
 
 
 @pytest.mark.parametrize("heading", ["Last year's trip", "Worst choice"])
@@ -201,6 +211,12 @@ def test_only_a_plain_heading_makes_numbers_counts():
 def test_a_wrong_count_is_refused(count, message):
     with pytest.raises(UserError, match=message):
         load(f"Count,Choice 1\n3,Lake\n{count},Hill\n")
+
+
+def test_a_last_count_may_be_the_total():
+    with pytest.raises(UserError, match=r"line 4 can count empty ballots, or sum up.*move it up"):
+        load("Count,Choice 1\n3,Lake\n2,Hill\n5,\n")
+    assert len(load("Count,Choice 1\n5,\n3,Lake\n2,Hill\n").agents) == 10
 
 
 def test_undervotes_and_overvotes_are_empty_cells():

@@ -13,6 +13,7 @@ from vicinal.mechanisms.apex._forms.form_export import cell_error, table_error
 from vicinal.mechanisms.apex._forms.missing_header import require_header
 from vicinal.mechanisms.apex._forms.table_options import NO_NAMES
 from vicinal.topologies._files.spreadsheet_errors import is_error_value
+from vicinal.topologies._files.table_loading import count_filled
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.apex._forms.form_export import Responses, VoterNames
@@ -137,6 +138,10 @@ def _parse_counts(responses: Responses, k: int) -> list[int]:
         if (count := _COUNT.fullmatch(row[k])) is None:
             raise cell_error(responses.file, line, responses.header[k], row[k], "a whole number of ballots")
         counts.append(int(count[1]))
+    line, last_row = responses.body[-1]
+    if len(counts) > 2 and counts[-1] == sum(counts[:-1]) and count_filled(last_row) == 1:
+        got = f"{responses.file}: line {line} can count empty ballots, or sum up the others"
+        raise table_error(got, "only ballots; delete that line, or move it up if it counts empty ones")
     if not 0 < sum(counts) <= _MAX_BALLOTS:
         got = f"{responses.file}: column {format_for_error(responses.header[k])} counts {sum(counts)} ballots"
         raise table_error(got, f"at least 1 and at most {_MAX_BALLOTS}")

@@ -15,33 +15,50 @@ from vicinal.topologies._files.table_loading import normalise_name
 if TYPE_CHECKING:
     from vicinal.mechanisms.apex._forms.form_export import Responses
 
+# Further headings of a column of names, which no voter is called.
+_VOTERS_HEADER = re.compile(
+    r"(who|wer|qui)\b.*|.*name|nom(bre)?|flat|house(hold)?|family|team|group|judge|juror|player|ballot", re.I
+)
+
 
 def require_header(responses: Responses, answers: Sequence[int]) -> None:
-    """Raise ``Invalid`` if the headings of the columns ``answers`` look like the cells below them.
-
-    A heading such as "Name" or "Timestamp", or an empty corner, shows that the row is no ballot.
-    """
-    header = responses.header
-    others = [heading for k, heading in enumerate(header) if k not in answers]
-    others += map(str, responses.cut_columns)
-    if not (header[0] or 0 in answers) or not all(can_hold_preferences(name, ()) for name in others):
+    """Raise ``Invalid`` if the headings of the columns ``answers`` look like the cells below them."""
+    if _has_plain_heading(responses, answers):
         return
-    headings = drop_blanks(header[k] for k in answers)
-    cells = drop_blanks({row[k] for _, row in responses.body for k in answers})
-    if all(map(possible_decimal_marks, headings)):
-        is_ballot = not responses.names and _are_like_scores(parse_numbers(headings), parse_numbers(cells))
-    else:
-        choices = {choice for cell in cells for choice in _split_choices(cell)}
-        headings = [x for x in headings if not possible_decimal_marks(x) and _split_choices(x) <= choices]
-        # Among scores, a word is a slip.
-        is_ballot = bool(headings) and 2 * len(list(filter(possible_decimal_marks, cells))) <= len(cells)
-    if is_ballot:
+    if (answer := _find_answer_in_header(responses, answers)) is not None:
         raise table_error(
-            f"{responses.file}: got the answer {format_for_error(headings[0])} in the header",
+            f"{responses.file}: got the answer {format_for_error(answer)} in the header",
             'a line above the first response that says what each column holds: "Name" for names, "Choice 1" '
             "for first choices, or an alternative for its ranks, scores or marks. If the file has that line, "
             'call its column of names "Name", or choose headings that are no answers',
         )
+
+
+def _has_plain_heading(responses: Responses, answers: Sequence[int]) -> bool:
+    """Does a heading such as "Name" or "Timestamp", or an empty corner, show that the header is no ballot?"""
+    if not responses.header[0] and 0 not in answers:
+        return True
+    others = [heading for k, heading in enumerate(responses.header) if k not in answers]
+    others += map(str, responses.cut_columns)
+    return any(_VOTERS_HEADER.fullmatch(name) or not can_hold_preferences(name, ()) for name in others)
+
+
+def _find_answer_in_header(responses: Responses, answers: Sequence[int]) -> str | None:
+    """Return a heading that is a score like those below it, or a choice that somebody has made."""
+    headings = drop_blanks(responses.header[k] for k in answers)
+    cells = drop_blanks({row[k] for _, row in responses.body for k in answers})
+    scores = parse_numbers(filter(possible_decimal_marks, cells))
+    if all(map(possible_decimal_marks, headings)):
+        return (
+            headings[0] if not responses.names and _are_like_scores(parse_numbers(headings), scores) else None
+        )
+    if 2 * len(scores) > len(cells):
+        return None  # among scores, a word is a slip
+    if len(answers) == 1 and not responses.selected:  # first choices that all differ pass for names
+        headings += drop_blanks(responses.header[:1])
+        cells += drop_blanks(responses.column(0))
+    choices = {choice for cell in cells for choice in _split_choices(cell)}
+    return next((x for x in headings if not possible_decimal_marks(x) and _split_choices(x) <= choices), None)
 
 
 def _split_choices(cell: str) -> set[str]:

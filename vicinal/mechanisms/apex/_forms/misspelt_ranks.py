@@ -4,7 +4,7 @@ import string
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from vicinal.interface.errors import format_for_error, format_name_list
-from vicinal.mechanisms.apex._forms.cell_words import drop_blanks
+from vicinal.mechanisms.apex._forms.cell_words import drop_blanks, parse_rank_cell
 from vicinal.mechanisms.apex._forms.form_export import table_error
 
 # A longer heading is a question. The number only bounds the time of the search for a slip.
@@ -30,7 +30,8 @@ def require_all_ranks(
     if not suspects and missing < max(ranks):
         alike = [k for k in others if not choices.isdisjoint(columns[k])]
         # A lone heading such as "Week 2 choice" need not be a rank.
-        suspects = alike or (others if len(used) > 1 else [])
+        are_ranks = len(used) > 1 or parse_rank_cell(header[used[0]])
+        suspects = alike or (others if are_ranks else [])
     if suspects:
         names = format_name_list([format_for_error(header[k]) for k in suspects])
         raise table_error(
