@@ -257,6 +257,27 @@ def test_changes_behind_a_module_that_only_agents_import_are_noticed(late):
         late().study(1)
 
 
+LATE_METRICS = """
+import study_settings
+def agent(config):
+    yield Say(1)
+def metrics(result):
+    import study_late
+    return {"late": study_late.K + study_settings.prepare()}
+def study(seeds):
+    options = {"metrics": metrics, "lockstep": True, "out": "study", "resume": True, "library": "pyarrow"}
+    return vicinal.sweep([(0, 1)], agent, seeds=seeds, **options)["late"].to_pylist()
+"""
+
+
+def test_what_metrics_import_and_flag_as_they_run_is_no_change(late, script, capsys):
+    flagging = "READY = False\ndef prepare():\n    global READY\n    READY = True\n    return READY\n"
+    Path("study_settings.py").write_text(flagging)
+    main = script(LATE_METRICS)
+    assert (main.study(1), main.study(2)) == ([3], [3, 3])
+    assert "1 of 2 runs are already done" in capsys.readouterr().err
+
+
 SPARSE = """
 import scipy.sparse
 W = scipy.sparse.csr_array(([0.5, 0.25, 2.0], [1, 0, 1], [0, 2, 3]))  # the first row is not sorted

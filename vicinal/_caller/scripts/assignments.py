@@ -17,7 +17,9 @@ class Assignment(NamedTuple):
         text: the assignment, without comments and layout.
         reads: the global variables that it reads.
         attributes: the attributes that it mentions.
-        is_computed: whether it calls, imports or accumulates, and so may give another value each time.
+        is_computed: whether it calls, imports, accumulates or sets a flag. The variable may then have
+            another value each time that the same text runs.
+        is_constant: whether it mentions no variable. In a function, that sets a flag.
         is_loop: whether the target is the variable of a loop.
         module: the module from which it imports, if any.
     """
@@ -28,6 +30,7 @@ class Assignment(NamedTuple):
     reads: frozenset[str] = frozenset()
     attributes: frozenset[str] = frozenset()
     is_computed: bool = False
+    is_constant: bool = False
     is_loop: bool = False
     module: str | None = None
 
@@ -62,7 +65,8 @@ def _find_assignments(tree: ast.AST, prefix: str, local: frozenset[str]) -> Iter
     """Yield those below a node. ``prefix`` names the class around it, and ``local`` a function's names."""
     for node in ast.iter_child_nodes(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            yield from _find_assignments(node, "", local | _list_local_names(node))
+            for found in _find_assignments(node, "", local | _list_local_names(node)):
+                yield found._replace(is_computed=found.is_computed or found.is_constant)
         elif isinstance(node, ast.ClassDef):
             if node.name not in local:
                 yield from _find_assignments(node, f"{prefix}{node.name}.", local)
@@ -142,4 +146,5 @@ def _describe_assignment(root: ast.Name, target: ast.expr, value: ast.expr) -> A
         reads=frozenset({node.id for node in names} - own),
         attributes=frozenset(node.attr for node in nodes if isinstance(node, ast.Attribute)),
         is_computed=any(isinstance(node, ast.Call) for node in nodes),
+        is_constant=not names,
     )

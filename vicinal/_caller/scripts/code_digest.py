@@ -40,7 +40,7 @@ from vicinal.node._user_code.classes import NAME_ATTRIBUTE
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_user_file, is_users_module, is_vicinal_file
 from vicinal.node.protocol.imports import import_object
-from vicinal.topologies._user_code.bundle import collect_user_files
+from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
 _NUMBERS = frozenset({bool, int, float, complex, type(None)})
 _MARSHAL_VERSION = 2  # later ones record which equal values are one object
@@ -73,7 +73,8 @@ class Digest:
         reached: the hash of each variable, function and module of the user's that those reach, by its name.
         names: the global variables and attributes that the user's code mentions.
         texts: the strings and paths that were met.
-        modules: the names of the modules that the code holds or may import.
+        modules: the names of the modules that it holds, names or was defined in.
+        imports: those that it may import. Only their files count, since they may not be loaded yet.
         variables: the variables that it reads, by their names in ``reached``.
         has_users_code: whether the value holds a function or class of the user's.
         is_complete: False if some object, such as a lock, could count only by its type.
@@ -84,6 +85,7 @@ class Digest:
     names: set[str] = field(default_factory=set)
     texts: set[str] = field(default_factory=set)
     modules: set[str] = field(default_factory=set)
+    imports: set[str] = field(default_factory=set)
     variables: dict[str, _Variable] = field(default_factory=dict, repr=False)
     has_users_code: bool = False
     is_complete: bool = True
@@ -107,12 +109,15 @@ def digest_value(value: object) -> Digest:
     digest.text = _hash(value, digest)
     _follow_variables(digest)
     if digest.has_users_code or digest.modules:
-        modules = collect_user_files(sorted(digest.modules), Path.cwd()).modules
-        settings = _list_script_settings(modules.keys())
+        settings = _list_script_settings(_collect_files(digest).modules)
         digest.reached["what the script sets in modules"] = _hash_assignments(_get_script(), settings, digest)
         _follow_variables(digest)
-        digest.reached |= collect_user_files(sorted(digest.modules), Path.cwd()).digests
+        digest.reached |= _collect_files(digest).digests
     return digest
+
+
+def _collect_files(digest: Digest) -> UserCodeBundle:
+    return collect_user_files(sorted(digest.modules | digest.imports), Path.cwd())
 
 
 def _hash(value: object, digest: Digest) -> str:
@@ -170,7 +175,7 @@ def _hash_assignments(scope: Mapping[str, Any], assignments: list[Assignment], d
         digest.note_variables(scope, sorted(assignment.reads))
         digest.names |= assignment.attributes
         if assignment.module is not None:
-            digest.modules.add(assignment.module)
+            digest.imports.add(assignment.module)
     return hashlib.sha256(repr([x.text for x in assignments]).encode()).hexdigest()[:16]
 
 
@@ -371,7 +376,7 @@ class _Walker:
         self.add((body, _list_code(state) if _is_in_module(function) else state))
         if is_user_file(code.co_filename) or is_users_module(scope.get("__name__")):
             self._digest.has_users_code = True
-            self._digest.modules.update(set(list_possible_imports(code)) - {"__main__"})
+            self._digest.imports.update(list_possible_imports(code))
             self._digest.note_variables(scope, list_globals_and_imports(code)[0])
 
 
