@@ -195,7 +195,8 @@ def free_ports(host: str, count: int) -> list[int]:
         return [sock.getsockname()[1] for sock in sockets]
 
 
-async def stop_run_tasks(run: str, dask_worker: Worker) -> None:
+# Dask evaluates the hints to find the argument `dask_worker`, so its type is quoted.
+async def stop_run_tasks(run: str, dask_worker: "Worker") -> None:  # noqa: UP037
     """Stop a run's tasks on this Dask worker, wait until they have ended, and delete the agents' saved state.
     Dask supplies the argument ``dask_worker``.
     """

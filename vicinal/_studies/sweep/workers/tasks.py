@@ -203,7 +203,8 @@ def execute_request(
     return UnusableWorker(f"cannot run the sweep: {answer}") if isinstance(answer, str) else answer
 
 
-async def stop_sweep_tasks(sweep: str, dask_worker: Worker) -> None:
+# Dask evaluates the hints to find the argument `dask_worker`, so its type is quoted.
+async def stop_sweep_tasks(sweep: str, dask_worker: "Worker") -> None:  # noqa: UP037
     """Stop a sweep's tasks and processes on this Dask worker. Dask supplies the argument ``dask_worker``."""
     await stop_run_tasks(sweep, dask_worker)
     while (process := _idle_processes.take(sweep)) is not None:
