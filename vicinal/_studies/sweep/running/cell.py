@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.control_characters import blank_control_characters
 from vicinal._base.notice import Notice, name_of, reword
 from vicinal._base.spelling import spell_option
 from vicinal._caller.request import limits as _limits
@@ -179,7 +180,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
     except Exception as error:
         # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
-        row["error"] = f"{name}{error}"
+        row["error"] = blank_control_characters(f"{name}{error}")
     finally:
         WARN_AT_ONCE.reset(outside_run)
     _store_notices(row, notices)
