@@ -21,11 +21,17 @@ class UserError(VicinalError):
 class RunFailed(VicinalError):
     """A run started but did not finish. The message names the agent and the cause. Exit code 1.
 
-    The data recorded until the failure remains readable in the run directory.
+    Attributes:
+        run_dir: the run's folder, or None if it has none. ``vicinal.open_run`` opens what it has recorded.
     """
 
+    run_dir: str | None = None
     # Whether an agent in another process raised ``Diverged``, which therefore is not among the causes.
     _host_diverged: bool = False
+
+    def _name_folder(self, run_dir: str) -> None:
+        self.run_dir = run_dir
+        self.add_note(f"vicinal.open_run({run_dir!r}) opens what the run has recorded.")
 
 
 class Interrupted(VicinalError):

@@ -36,14 +36,16 @@ def read_record_columns(
     require_own_record(directory, record)
     if notice := describe_incomplete_record(directory):
         log_notice(notice)
-    if start and (directory / START_FILE).is_file():
+    view = directory / VIEW_FILE
+    rules = read_json_object(view).get("rules", {}) if view.is_file() else {}
+    has_start_in_chunks = rules.get("mechanism") == "protocol" and not (directory / "result.json").is_file()
+    if start and (has_start_in_chunks or (directory / START_FILE).is_file()):
         record = sort_rows(concatenate_records([read_start_rows(directory), record]))
     elif start:
         text = "start=True adds no rows, because only a run of your own function in rounds keeps its start"
         log_notice(Notice("unused-input", text))
     position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
-    view = directory / VIEW_FILE
-    if view.is_file() and has_async_agents(rules := read_json_object(view).get("rules", {})):
+    if has_async_agents(rules):
         position = {"seconds": np.round(record.round * rules["tick"], 9)}
     agents = [nodes.get(agent, agent) for agent in record.agents]
     return {

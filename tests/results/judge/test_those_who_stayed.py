@@ -121,3 +121,21 @@ def test_a_sweep_gives_the_verdicts_of_its_runs():
     problem = {"private": INPUTS, "rules": {"rounds": 50}, "faults": LEAVE}
     table = vicinal.sweep(nx.cycle_graph(4), grid, expected=lambda inputs: mean(inputs), **problem)
     assert list(table["kept"]) == [True, False]
+
+
+def test_a_sweep_gives_a_function_of_the_graph_the_part_of_those_who_stayed():
+    problem = {"rules": {"rounds": 50}, "faults": LEAVE, "expected": lambda graph: dict(graph.degree)}
+    table = vicinal.sweep(nx.cycle_graph, count_neighbours, grid={"n": [4]}, **problem)
+    assert list(table["kept"]) == [True]
+
+
+@pytest.mark.parametrize("rules", [None, {"rounds": 7}])
+def test_a_sweep_calls_expected_only_with_the_rules_of_its_runs(rules):
+    def expected(inputs, rules):
+        return {2: 1, 3: 1}[rules["rounds"]]
+
+    problem = {"expected": expected, "rules": rules, "lockstep": True}
+    table = vicinal.sweep([(0, 1)], count_neighbours, grid={"rules.rounds": [2, 3]}, **problem)
+    assert list(table["kept"]) == [True, True]
+    with pytest.raises(vicinal.UserError, match="KeyError: 4"):
+        vicinal.sweep([(0, 1)], count_neighbours, grid={"rules.rounds": [2, 4]}, **problem)

@@ -15,6 +15,7 @@ from vicinal._functions.measurements import INITIAL_PREFIX
 from vicinal._results.judge import result as results
 from vicinal._results.judge.departures import find_departed_agents
 from vicinal._results.judge.result import Result
+from vicinal._results.judge.unfinished_result import mark_as_unfinished
 from vicinal._results.record.damage import describe_incomplete_record, require_own_record
 from vicinal._results.record.measurements import parquet as record
 from vicinal._results.record.measurements.costs import COSTS_FILE, Costs, read_total_costs
@@ -300,6 +301,16 @@ def read_stored_result(directory: Path) -> Result | None:
     return results.result_from_json(path, read_json_object(path), load_for_display(directory))
 
 
+def read_unfinished_result(directory: Path) -> Result:
+    """Return the result of a run that has no ``result.json``. Its files stay as they are."""
+    meta = read_meta(directory)
+    run_record = record.read_downsampled_record(directory)
+    require_own_record(directory, run_record)
+    loaded = load_for_display(directory)
+    placeholder = build_placeholder_result(str(meta.get("run")), _read_mode(meta), run_record, loaded)
+    return mark_as_unfinished(placeholder, loaded, directory)
+
+
 def _open_run(directory: Path) -> PlottedRun:
     meta = read_meta(directory)
     refuse_deviation_output(directory)
@@ -332,9 +343,9 @@ def _read_mode(meta: Mapping[str, Any]) -> str:
 def build_placeholder_result(
     run_id: str, mode: str, run_record: record.Record, loaded: LoadedScenario
 ) -> Result:
-    """Build a placeholder result for a run that has recorded something, but has not finished."""
-    rounds = int(run_record.round.max()) + 1
-    component = Component(loaded.agents, (), int(run_record.epoch.max()), None, rounds, None)
+    """Build a placeholder result for a run that has not finished."""
+    rounds = int(run_record.round.max(initial=-1)) + 1
+    component = Component(loaded.agents, (), int(run_record.epoch.max(initial=0)), None, rounds, None)
     result = Result.of_play(loaded.family.name, component, {}, {})
     return replace(
         result,

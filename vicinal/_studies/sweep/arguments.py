@@ -12,6 +12,7 @@ from typing import Any
 from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import skip_ignored
 from vicinal._caller.request.ways import refuse_unknown_keywords
+from vicinal._functions.expected_answer import postpone_expected_answer
 from vicinal._studies.sweep.options import AGENT_KEY, GRAPH_KEY
 from vicinal._studies.sweep.planning.grid import list_values, quote_literal_texts, scenario_format_keys
 from vicinal._studies.sweep.planning.grid_functions import NamedGrid, label_function
@@ -376,7 +377,8 @@ def _make_picklable_source(
             return str(source)
         source = locate_scenario(source)
     overrides = given.overrides if arrays else settings  # as text, a reference does not lead to its array
-    loaded = from_python.scenario_from_arguments(source, overrides=overrides, **given.problem)
+    with postpone_expected_answer():
+        loaded = from_python.scenario_from_arguments(source, overrides=overrides, **given.problem)
     for note in loaded.notes:
         skip_ignored(loaded, warn)(note)
     folders = loaded.code_folders

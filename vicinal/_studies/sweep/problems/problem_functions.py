@@ -27,6 +27,7 @@ from vicinal.topologies._python_api.function_arguments import (
     read_users_graph,
 )
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object, make_graph_reusable
+from vicinal.topologies._sections.overrides import key_of
 
 # These can also be functions of the agents' inputs, or of an amount, which a run supplies.
 _CALLED_BY_RUNS = ("expected", "utilities")
@@ -198,13 +199,20 @@ class ProblemFunctions:
             assert parameters.first is not None
             named.pop(parameters.first.name, None)
             leading.append(known[GRAPH_KEY])
-        if name == "expected" and "rules" in parameters.names and leading:  # only a run knows those
+        # Only a run knows its rules, and who has stayed.
+        if name == "expected" and leading and ("rules" in parameters.names or self._has_faults):
             return partial(call_with_graph, partial(function, **named), *leading)
         _require_supplied(name, parameters, leading, named)
         value = self._call(name, partial(function, *leading, **named), function, label)
         if value is None and name in ("rules", "capacities", "environment"):
             raise UserError(f"{name}: the function returned None for {label}; expected the {name}")
         return value
+
+    @property
+    def _has_faults(self) -> bool:
+        overrides = self._problem["overrides"]
+        keys = [*self._grid_keys, *([overrides] if isinstance(overrides, str) else overrides)]
+        return bool(self._problem.get("faults")) or any(key_of(key).startswith("faults") for key in keys)
 
     def _bind_metrics(self, known: Mapping[str, Any]) -> object:
         """Return the function that a run calls with its result."""
