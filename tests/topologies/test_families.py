@@ -302,7 +302,7 @@ def test_a_module_that_fails_to_import_is_named(mine: Callable[..., Path]) -> No
         load_scenario(mine("", code="1 / 0"))
 
 
-def test_same_named_module_from_elsewhere_is_not_used_silently(
+def test_a_module_of_the_same_name_takes_the_place_of_an_earlier_scenarios(
     mine: Callable[..., Path], tmp_path: Path
 ) -> None:
     path = mine("parameters = { target = 1.0 }")
@@ -314,10 +314,8 @@ def test_same_named_module_from_elsewhere_is_not_used_silently(
     load_scenario(other / "s.toml")  # an identical copy, as in a run directory, is accepted
     for file in other.glob("mine_*.py"):
         file.write_text(file.read_text() + "\nBETTER = True\n")
-    with pytest.raises(
-        ScenarioError, match=r"Python imports \S+ from \S+, not \S+other\S+; expected a module name"
-    ):
-        load_scenario(other / "s.toml")
+    (module,) = load_scenario(other / "s.toml").own_modules
+    assert sys.modules[module.stem].BETTER
 
 
 def test_installed_module_that_shadows_a_local_one_is_reported(

@@ -63,6 +63,16 @@ def is_in_users_files(text: bytes) -> bool:
     return any(text in content for content in _contents.values())
 
 
+def forget_modules(modules: Mapping[str, ModuleType]) -> None:
+    """Make the next imports of these names look for their files anew."""
+    with _reloading_lock:
+        for name, module in modules.items():
+            _unregister(name, module)
+            _imported.pop(name, None)
+            _displaced.pop(name, None)
+        plugins.forget_instances()
+
+
 def _file_stamp(path: Path) -> int:
     return path.stat().st_mtime_ns if path.exists() else 0
 
