@@ -21,14 +21,15 @@ class NoEquilibrium(ValueError, VicinalError):
 
 
 def select_players(rules: DynamicGameRules, agents: Sequence[AgentId]) -> tuple[AgentId, ...]:
-    """Return the players among these agents, by ascending id. The other agents only relay.
+    """Return the players among these agents, in the solver's order. The other agents only relay.
 
     Raises:
         ComponentTooSmall: if a required player is missing, or fewer than two remain.
     """
     game = rules["game"]
     named = game.get("agents", game.get("players"))
-    players = tuple(sorted(i for i in agents if named is None or i in named))
+    present = {i for i in agents if named is None or i in named}
+    players = tuple(i for i in rules.get("player_order", sorted(present)) if i in present)
     if "agents" in game and (missing := sorted(set(game["agents"]) - set(players))):
         raise ComponentTooSmall(f"{', '.join(missing)} left: the game is not defined without all its players")
     if len(players) < 2:

@@ -86,8 +86,8 @@ class TypedGame:
 
 
 def build_game(rules: DynamicGameRules, agents: Sequence[AgentId]) -> TypedGame:
-    """Build the game for these agents from the public rules."""
-    return _build_cached_game(json.dumps(rules["game"], sort_keys=True), tuple(sorted(agents)))
+    """Build the game for these agents, in their order, from the public rules."""
+    return _build_cached_game(json.dumps(rules["game"], sort_keys=True), tuple(agents))
 
 
 @functools.lru_cache(maxsize=32)
@@ -131,12 +131,20 @@ def _build_contribution_game(game: GameDescription, agents: tuple[AgentId, ...])
 def _build_tabulated_game(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
     """Build a game from the rewards, priors and type transitions that the scenario lists for each player."""
     players = [game["agents"][i] for i in agents]
+    # The tables of the rules count the players by ascending id.
+    count, axes = len(agents), list(map(sorted(agents).index, agents))
+
+    def reorder(table: object, further_axes: list[int]) -> Array:
+        return np.array(table, float).transpose([*axes, *further_axes]).copy()
+
     return TypedGame(
         agents,
         tuple(len(player["types"]) for player in players),
         tuple(len(player["actions"]) for player in players),
-        tuple(np.array(player["rewards"], float) for player in players),
-        tuple(np.array(player["moves"], float) if "moves" in player else None for player in players),
+        tuple(reorder(player["rewards"], [count + k for k in axes]) for player in players),
+        tuple(
+            reorder(player["moves"], [count, count + 1]) if "moves" in player else None for player in players
+        ),
         tuple(tuple(map(float, player["prior"])) for player in players),
         game["delta"],
         tuple((tuple(range(len(player["actions"]))),) * len(player["types"]) for player in players),
