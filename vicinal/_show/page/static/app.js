@@ -464,6 +464,7 @@ class Page {
     this.network.show({
       round: data.roundOf(this.frame),
       chosen: this.chosen?.link,
+      agent,
       route: new Set(run.network.links.filter(used).map(({ name }) => name)),
       prices,
     });

@@ -34,8 +34,8 @@ export class Network {
       return spot;
     });
     // A route also passes edges that are no links, because their one user can never fill them.
-    this.routes = drawn("path", { class: "routes", fill: "none" });
-    this.way = drawn("path", { class: "way", fill: "none" });
+    this.routes = drawn("path", { class: "routes" });
+    this.way = drawn("path", { class: "way" });
     this.map.replaceChildren(this.routes, this.way, ...this.lines, ...this.spots);
     this.rows = this.links.map((link) => {
       const row = element("tr");

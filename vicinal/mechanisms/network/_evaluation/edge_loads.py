@@ -5,7 +5,7 @@ This reads only the flows' routes and none of the links, so it also finds an err
 
 import itertools
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network._protocol.schema import name_route_nodes, network_inputs
@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
 
 
-def describe_overloaded_edge(game: Game, rates: Mapping[str, float]) -> str | None:
-    """Describe the first edge that these agents' rates overload, or return None."""
+def list_overloaded_edges(game: Game, rates: Mapping[str, float]) -> Iterator[tuple[float, str]]:
+    """Yield the relative excess and a description for each edge that these agents' rates overload."""
     capacities: dict[tuple[str, ...], float] = {}
     # Edge -> stream -> load. A multicast stream loads an edge as its fastest receiver does.
     loads: dict[tuple[str, ...], dict[str, float]] = {}
@@ -31,6 +31,7 @@ def describe_overloaded_edge(game: Game, rates: Mapping[str, float]) -> str | No
             streams = loads.setdefault(edge, {})
             streams[stream] = max(streams.get(stream, 0.0), route["coefficient"] * rate)
     for edge, streams in loads.items():
-        if (load := math.fsum(streams.values())) > capacities[edge]:
-            return f"the edge {list(edge)} carries {load:.6g}, but has the capacity {capacities[edge]:.6g}"
-    return None
+        load, capacity = math.fsum(streams.values()), capacities[edge]
+        if load > capacity:
+            description = f"the edge {list(edge)} carries {load:.6g}, but has the capacity {capacity:.6g}"
+            yield load / capacity - 1.0, description

@@ -1,0 +1,151 @@
+"""Test flows that come from a file or a data frame."""
+
+import io
+from pathlib import Path
+
+import pytest
+
+import vicinal
+from vicinal.topologies import load_scenario
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+HUB = {"topology": {"links": "hub"}}
+BACKBONE = {"edges": [["NA", "007"], ["007", "7"], ["NA", "7"]], "capacity": 9}
+TABLE = "agent,source,target,path,coefficient,family,w\nfile,NA,007,,,log,2\nflow 2,NA,007,2,0.5,log,3\n"
+FLOWS = {"file": (["NA", "007"], 1, 2), "flow 2": (["NA", "7", "007"], 0.5, 3)}
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def save(text, name="flows.csv"):
+    Path(name).write_text(text, "utf-8")
+    return name
+
+
+def load(flows, mechanism="unicast", **arguments):
+    return scenario_from_arguments(
+        HUB, mechanism, environment={"backbone": BACKBONE, "flows": flows}, **arguments
+    )
+
+
+def read_flows(loaded):
+    """Return each flow's route, coefficient and weight."""
+    inputs = {node: loaded.private[agent] for agent, node in loaded.nodes.items()}
+    return {
+        i: (x["route"]["nodes"], x["route"]["coefficient"], x["valuation"]["w"]) for i, x in inputs.items()
+    }
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        TABLE,
+        TABLE.replace(",", ";").replace("0.5", "0,5"),
+        TABLE.replace("agent,source,target", "Flow,From,To") + "Total,,,,,,5\n",
+        "Demands of May\n\n" + TABLE,
+    ],
+    ids=["plain", "decimal-comma", "headings-and-total", "title"],
+)
+def test_a_file_gives_flows_and_utilities(text):
+    assert read_flows(load(save(text))) == FLOWS
+
+
+@pytest.mark.extended("imports frame libraries")
+@pytest.mark.parametrize("kind", ["pandas", "index", "polars", "pyarrow", "workbook"])
+def test_a_frame_or_a_workbook_gives_the_same(kind):
+    pd = pytest.importorskip("pandas")
+    frame = pd.read_csv(io.StringIO(TABLE), dtype={"target": str}, keep_default_na=False, na_values=[""])
+    if kind == "index":
+        frame = frame.set_index("agent").rename_axis(None)
+    elif kind == "workbook":
+        pytest.importorskip("openpyxl")
+        frame.to_excel("flows.xlsx", index=False)
+        frame = Path("flows.xlsx")
+    elif kind != "pandas":
+        library = pytest.importorskip(kind)
+        frame = library.table(frame) if kind == "pyarrow" else library.from_pandas(frame)
+    assert read_flows(load(frame)) == FLOWS
+    assert read_flows(load(frame, overrides={"environment.flows.flow 2.path": 1}))["flow 2"][0] == [
+        "NA",
+        "007",
+    ]
+
+
+def test_rows_without_names_are_numbered_and_take_utilities():
+    loaded = load(save("source,target,note\nNA,7,x\nNA,7,y\n"), utilities={0: {"w": 4}, 1: {"w": 5}})
+    assert read_flows(loaded) == {0: (["NA", "7"], 1, 4), 1: (["NA", "7"], 1, 5)}
+    assert "not read: note" in loaded.notes[0]
+
+
+def test_an_empty_group_is_none():
+    loaded = load(save("agent,from,to,group,w\na,NA,7,1,1\nb,NA,7,1,1\nc,NA,7,,1\nd,NA,7,,1\n"), "multicast")
+    assert loaded.private["a"]["links"]["7--NA"]["groups"] == {"a": "1", "b": "1", "c": "c", "d": "d"}
+
+
+def test_a_listed_flow_may_be_called_file_or_rows():
+    flows = {name: {"from": "NA", "to": "7"} for name in ("file", "rows")}
+    assert load(flows, utilities={name: {"w": 1} for name in flows}).agents == ("file", "rows")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ("flow 2", "file", 'line 2 and line 3 are both named "file"'),
+        ("target", "sink", "expected the columns source and target"),
+        ("file,NA", "file,", "line 2 has no 'source'"),
+        ("file,NA", "file,NB", r'got "NB".*line 2|line 2.*got "NB"'),
+        ("coefficient", "coeficient", "has the column 'coeficient'; expected 'coefficient'"),
+        ("log,2", "log,much", "line 2, column 'w'"),
+    ],
+)
+def test_a_mistake_is_named_with_its_place(old, new, said):
+    with pytest.raises(vicinal.ScenarioError, match=said):
+        load(save(TABLE.replace(old, new)))
+
+
+def test_columns_renames_the_ends():
+    table = {"file": save(TABLE.replace("target", "sink")), "columns": {"target": "sink"}}
+    assert read_flows(load(table, utilities={"file": {"w": 2}, "flow 2": {"w": 3}})) == FLOWS
+
+
+def test_a_function_takes_the_columns():
+    save("def gain(x, size):\n    return size * x**0.5\n", "gains.py")
+    loaded = load({"file": save("from,to,size\nNA,7,2\nNA,7,3\n"), "function": "gains:gain"})
+    assert [own["valuation"]["size"] for own in loaded.private.values()] == [2, 3]
+
+
+def test_a_scenario_names_both_files_and_overrides_amend_their_rows(tmp_path):
+    (tmp_path / "net").mkdir()
+    save(TABLE.replace("file,", "first,"), "net/flows.csv")
+    save("from,to,capacity\nNA,007,9\n007,7,9\nNA,7,9\n", "net/lines.csv")
+    text = 'topology.links = "hub"\nmechanism.name = "unicast"\n'
+    save(
+        text + '[environment]\nkind = "network"\nbackbone = "lines.csv"\nflows = "flows.csv"\n', "net/s.toml"
+    )
+    overrides = ["environment.flows.first.coefficient=4", "environment.valuations.agents.flow 2.w=7"]
+    flows = read_flows(load_scenario("net/s.toml", overrides))
+    assert flows == {"first": (["NA", "007"], 4, 2), "flow 2": (["NA", "7", "007"], 0.5, 7)}
+
+
+@pytest.mark.extended("runs sweeps")
+@pytest.mark.parametrize("key", ["environment.flows", "environment.flows.file"])
+def test_each_table_of_a_sweep_has_its_own_flows_and_utilities(key):
+    header = "agent,source,target,w,s\n"
+    files = [
+        save(header + "a b,NA,7,1,0\nc,NA,7,1,0\nd,NA,7,1,0\n"),
+        save(header + "a b,NA,7,2,0\nc,NA,7,1,0\n", "b.csv"),
+    ]
+    table = vicinal.sweep(
+        HUB,
+        "unicast",
+        environment={"backbone": BACKBONE, "flows": files[0]},
+        grid={key: files},
+        metrics=lambda result: {"rate": result.allocation["a b"][0]},
+        lockstep=True,
+        out=False,
+        library="pyarrow",
+    )
+    assert table["rate"].to_pylist() == pytest.approx([3, 6], rel=1e-4)
