@@ -69,7 +69,8 @@ def elect_masked_tree(config: AgentConfig) -> Generator[Say, Heard, MaskedTree]:
         public = keyring["public"][(partner - keyring["first"]) % size]
         pair_keys.append((secret.derive_pair_key(public, "masks", context), 1 if position < partner else -1))
     tree_fields = {field.name: getattr(tree, field.name) for field in fields(tree)}
-    return MaskedTree(**tree_fields | {"total": ()}, masks=Masks(pair_keys, tree.agents))
+    tree_fields["total"] = ()
+    return MaskedTree(**tree_fields, masks=Masks(pair_keys, tree.agents))
 
 
 def _draw_nonce() -> tuple[int, ...]:

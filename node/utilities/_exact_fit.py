@@ -19,6 +19,7 @@ def measure_room(capacity: ArrayLike, bounds: ArrayLike) -> NDArray[np.float64]:
         bounds: a number or a vector for each agent, or for each group of agents. They may be infinite.
     """
     terms = np.ascontiguousarray(np.transpose(bounds), np.float64)  # NumPy then adds them pairwise
-    room = np.subtract(capacity, terms.sum(axis=-1))
+    room: NDArray[np.float64] = np.asarray(capacity, np.float64) - terms.sum(axis=-1)
     is_rounding = np.isfinite(room) & (np.abs(room) <= _ROUNDING * np.abs(terms).sum(axis=-1))
-    return np.where(is_rounding, 0.0, room)
+    rounded: NDArray[np.float64] = np.where(is_rounding, 0.0, room)
+    return rounded

@@ -103,7 +103,7 @@ class LogCosh:
         Raises:
             NotInverted: if it cannot be found, because a number overflows.
         """
-        ridges = np.broadcast_to(np.asarray(ridge, dtype=np.float64), price.shape)
+        ridges: Vector = np.broadcast_to(np.asarray(ridge, dtype=np.float64), price.shape)
         # Solve each good separately. There are usually few goods, and Python floats are then twenty times as
         # fast as arrays.
         x = np.array(

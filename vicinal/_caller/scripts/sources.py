@@ -165,8 +165,6 @@ def _is_body_of(body: Any, code: CodeType) -> bool:
     last = body.end_lineno, body.end_col_offset
     # The compiler's own instructions have no place.
     spans = [((line, start), (end_line, end)) for line, end_line, start, end in code.co_positions() if end]
-    if not spans:  # nor has the one with which Python 3.12 returns a constant
-        return not any(isinstance(node, ast.Name) for node in ast.walk(body))
     return any(first <= start and end <= last for start, end in spans)
 
 

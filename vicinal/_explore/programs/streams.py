@@ -30,7 +30,8 @@ class BorrowedStream:
         return value
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self.lent)
+        lines: Iterator[Any] = iter(self.lent)
+        return lines
 
     def __next__(self) -> Any:
         return next(self.lent)

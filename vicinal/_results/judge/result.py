@@ -777,7 +777,7 @@ def evaluate_with_mechanism(mechanism: Mechanism, run: FinishedRun) -> dict[str,
     if outcome is not None and not is_outdated(mechanism, "outcome", ("judge",)):
         require_outcome_fields(mechanism, run.results)
     judged = mechanism.judge(run)
-    numbers = dict(judged if isinstance(judged, Mapping) else to_plain_data(judged))
+    numbers: dict[str, Any] = dict(judged if isinstance(judged, Mapping) else to_plain_data(judged))
     numbers |= measure_claims(mechanism, run)
     # The mechanism itself checks functions of several goods by their values.
     has_slopes = "allocation" in numbers and "joint_prices" not in run.game.rules

@@ -65,7 +65,8 @@ class ReturnedValues(NodeKeyedDict):
 def index_numbers(numbers: dict[str, Any], loaded: LoadedScenario) -> dict[str, Any]:
     """Return a result's numbers, in which the values of agents can be looked up by node and hold arrays."""
     # A run that was stored without its nodes has only their names.
-    nodes = loaded.nodes or {agent: agent for agent in loaded.agents} | loaded.labels
+    names = {agent: agent for agent in loaded.agents} | loaded.labels
+    nodes = loaded.nodes or names
     if not loaded._runs_function:
         return index_by_node(numbers, nodes)
     ids = {node: agent for agent, node in nodes.items()}

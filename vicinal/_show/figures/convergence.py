@@ -338,7 +338,7 @@ def draw_error_against_messages(
 
 def _describe_traffic(result: Result, costs: Costs | None) -> str:
     if costs is not None:
-        messages = format_count(costs.messages.sum(), "message")
+        messages = format_count(int(costs.messages.sum()), "message")
         return f"{messages},\n{format_bytes(int(costs.bytes.sum()))} in total"
     if result.mode == "lockstep":  # it counts no bytes
         return format_count(result.messages, "message")

@@ -203,7 +203,8 @@ def _find_reading_rounds(run: PlottedRun, step_lengths: StepLengths | None = Non
         step_lengths = next((report[STEP_LENGTHS] for report in reports if STEP_LENGTHS in report), None)
     if step_lengths is not None:
         lengths, counts = np.array(step_lengths, np.int64).reshape(-1, 2).T
-        return np.append(0, lengths.repeat(counts).cumsum()) - 1
+        last_rounds: Integers = np.append(0, lengths.repeat(counts).cumsum()) - 1
+        return last_rounds
     if not run.ended:
         raise MissingAxis(
             f"{run.label}: no steps, because a run stores their rounds only at its end, which this one has "

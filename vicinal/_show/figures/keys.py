@@ -95,7 +95,8 @@ def add_to_key(axes: Axes, text: str, **style: Any) -> None:
     """
     from matplotlib.lines import Line2D
 
-    entries = _take_key_entries(axes) | {text: Line2D([], [], **{"solid_capstyle": "butt"} | style)}
+    style = {"solid_capstyle": "butt"} | style
+    entries = _take_key_entries(axes) | {text: Line2D([], [], **style)}
     _draw_key(axes, entries, max_columns=1, inches=np.inf, loc="best").set_in_layout(False)
 
 

@@ -111,7 +111,7 @@ def draw_styled_run_line(axes: Axes, k: int, x: ArrayLike, y: NDArray[np.float64
         markevery=(0.03 * (k % 4), 0.12),  # space markers evenly, with an offset per run
         markersize=4,
     )
-    if len(y) and np.ptp(line.get_xdata(orig=False)) == 0:
+    if len(y) and np.ptp(np.asarray(line.get_xdata(orig=False))) == 0:
         # A run without links spends neither bytes nor time, so it has no line. Mark where it ends.
         line.set_data(np.asarray(x)[-1:], y[-1:])
         line.set(markevery=None, markersize=7, clip_on=False, zorder=4)

@@ -197,7 +197,7 @@ def _draw_grid(
     width = min(axes_size_inches(axes)[0], estimate_margins([axes]).panel)
     has_room = len(entries) * measure_width("100% ") <= width and len(labels) * measure_height("%") <= inches
     if column.kind == "lottery" and has_room:
-        for y, x in np.argwhere(values >= 0.005):
+        for y, x in np.argwhere(values >= 0.005).tolist():
             text_colour = "white" if values[y, x] > 0.6 else "black"
             axes.text(x, y, f"{values[y, x]:.0%}", ha="center", va="center", color=text_colour)
     else:

@@ -73,7 +73,7 @@ def read_whole_curves(
         rounds, values = tabulate(piece)
         is_new = rounds > done
         tables.append((rounds[is_new], values[is_new]))
-        done, thinned_from = piece.round.max(), piece.thinned_from or thinned_from
+        done, thinned_from = int(piece.round.max()), piece.thinned_from or thinned_from
         size += tables[-1][1].size
         if size > MAX_DRAWN_VALUES:
             intervals = np.clip(MAX_DRAWN_VALUES // (2 * values.shape[1]), _MIN_INTERVALS, _MAX_INTERVALS)

@@ -324,7 +324,7 @@ class FrameBuffer:
         frame_indices, rounds = frame_indices[new], rounds[new]
         self._round[frame_indices, agent] = rounds
         self.times[frame_indices, agent] = times[new]
-        self.latest[agent] = max(self.latest[agent], int(rounds[-1]))
+        self.latest[agent] = max(int(self.latest[agent]), int(rounds[-1]))
         begin, end = int(frame_indices.min()), int(frame_indices.max()) + 1
         self.used = max(self.used, end)
         self._dirty = (

@@ -107,7 +107,7 @@ class RepeatedMechanismRun(MechanismRun):
             result = {"value": result}
         result = self._names | result
         column = None if self._outcome is None else self._outcome.payment
-        payment = None if column is None else result.get(column.name)
+        payment: Any = None if column is None else result.get(column.name)
         failed = not result.get("satisfied", True)
         return Proposal(
             payment=payment, terms=AggregationTerms((payment or 0.0,), (float(failed),)), result=result

@@ -90,7 +90,7 @@ def _check_progress(study: StudyResult, history: StudyHistory) -> StudyCheck:
     if failed.size:
         reasons = history.reasons[int(failed[0])]
         cause = "; ".join(reasons) or "a member recorded nothing"
-        first = _format_start(study, failed[0])
+        first = _format_start(study, int(failed[0]))
         text = f"{_count_with_verb(failed.size, 'decision')} not confirmed, first {first}: {cause}"
         return StudyCheck("progress", False, text)
     if not history.confirmed.any():
@@ -126,9 +126,8 @@ def _check_demands(study: StudyResult, history: StudyHistory) -> StudyCheck:
     ]:
         faults.append(f"cars fall short of their energy: {format_name_list(short)}")
     if (failed := np.flatnonzero(history.infeasible)).size:
-        faults.append(
-            f"{_count_with_verb(failed.size, 'horizon')} infeasible, first {_format_start(study, failed[0])}"
-        )
+        first = _format_start(study, int(failed[0]))
+        faults.append(f"{_count_with_verb(failed.size, 'horizon')} infeasible, first {first}")
     text = "; ".join(faults) or "every horizon was feasible, and no car falls short of its energy"
     return StudyCheck("demands", not faults, text)
 

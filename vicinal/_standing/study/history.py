@@ -97,7 +97,8 @@ class StudyHistory:
             traded = np.any(
                 [amounts for decision in voters for amounts in (decision.fallback, decision.share)], axis=0
             )
-            self.prices[k] = np.fmax(self.prices[k], np.where(traded, price, np.nan))
+            traded_price = np.where(traded, price, np.nan)
+            self.prices[k] = np.fmax(self.prices[k], traded_price)
             paid = abs(math.fsum(decision.payment or 0.0 for decision in voters) - witness.imbalance)
             # VCG payments are not 0 at a price of 0, so their sum also needs room for rounding.
             rounding = 1e-12 * math.fsum(abs(decision.payment or 0.0) for decision in voters)

@@ -168,8 +168,10 @@ class DeviationReport:
         """Rebuild a report from the output of ``as_dict``."""
         stored = {field.name: data[field.name] for field in fields(cls)}
         points = (DeviationPoint(**{**p, "learning": TrialResult(**p["learning"])}) for p in data["points"])
-        honest, agents = TrialResult(**data["honest"]), tuple(data["agents"])
-        return cls(**stored | {"agents": agents, "honest": honest, "points": tuple(points)})
+        stored.update(
+            agents=tuple(data["agents"]), honest=TrialResult(**data["honest"]), points=tuple(points)
+        )
+        return cls(**stored)
 
 
 def measure_deviation_gains(

@@ -108,7 +108,7 @@ class InputTrials:
         self.is_direct = (
             isinstance(loaded.family, DirectMechanism) and loaded.environment.kind == PRIVATE_INPUTS
         )
-        self._sections = loaded.explicit_sections() | {"record": {"every": 0}}
+        self._sections: dict[str, Any] = loaded.explicit_sections() | {"record": {"every": 0}}
         self._sections.pop("faults", None)
         self.base = self._load(copy.deepcopy(self._sections))
         table = self._environment.agent_table

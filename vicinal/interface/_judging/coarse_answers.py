@@ -61,11 +61,14 @@ def compute_quiet_error(
         rounding: the size up to which the answer is zero, to rounding. It may then have any error.
         noise: an error that is allowed at any tolerance, such as that of the judge's own solver.
     """
-    accepted = tolerance.allowance if tolerance.value > DEFAULT_TOLERANCE else 0.0
+    sizes: NDArray[np.float64] = np.asarray(size, np.float64)
+    accepted: Any = tolerance.allowance if tolerance.value > DEFAULT_TOLERANCE else 0.0
     if tolerance.stated_scale is not None:
         accepted = np.maximum(accepted, tolerance.value * tolerance.stated_scale)
-    quiet = np.maximum(np.multiply(OWN_SIZE_TOLERANCE, size), np.maximum(accepted, noise))
-    return np.where(np.less_equal(size, rounding), np.inf, quiet)
+    accepted = np.maximum(accepted, np.asarray(noise))
+    quiet = np.maximum(OWN_SIZE_TOLERANCE * sizes, accepted)
+    allowed: NDArray[np.float64] = np.where(sizes <= np.asarray(rounding), np.inf, quiet)
+    return allowed
 
 
 def advise_tolerance(
@@ -103,8 +106,9 @@ def describe_coarse_answer(
         promised: the same amounts in the outcome that the mechanism promises. The largest is its size.
         cure: the advice that makes it accurate, usually from ``advise_tolerance``.
     """
-    size = float(np.max(np.abs(promised), initial=0.0))
-    error = float(np.max(np.abs(np.subtract(found, promised)), initial=0.0))
+    found, promised = np.asarray(found), np.asarray(promised)
+    size = float(np.abs(promised).max(initial=0.0))
+    error = float(np.abs(found - promised).max(initial=0.0))
     if error <= compute_quiet_error(size, tolerance, rounding=rounding, noise=noise):
         return None
     return word_coarse_answer(quantity, size, error, cure)
@@ -128,7 +132,8 @@ def allow_error_of_mean(width: ArrayLike) -> NDArray[np.float64]:
 
     It is below both 1e-3 and a millionth of that range.
     """
-    return np.minimum(1e-3, np.multiply(1e-6, width))
+    allowed: NDArray[np.float64] = np.minimum(1e-3, 1e-6 * np.asarray(width))
+    return allowed
 
 
 def as_numbers(sentences: Iterable[str | None]) -> dict[str, list[str]]:

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import networkx as nx
+import numpy as np
 
 from vicinal._base.system.installation import install_extra_command
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
@@ -205,7 +206,7 @@ def read_simbench_grid(code: str, time: str | None) -> SimBenchFeeder:
     }
     times = [*profiles.time]
     if time is None:
-        time = times[int(sum(kilowatts.values()).argmax())]
+        time = times[int(np.argmax(sum(kilowatts.values())))]
     if time not in times:
         raise SystemExit(f"--at {time}: no such quarter of an hour; expected one like {times[0]}")
     index = times.index(time)

@@ -78,8 +78,7 @@ def play_with_stopping_rule(
         try:
             say = running.send(heard)
         except StopIteration as stop:
-            result = stop.value
-            return mark_if_stalled(result, limit)
+            return mark_if_stalled(stop.value, limit)
         if not window:
             continue
         state = say.snapshot[0]

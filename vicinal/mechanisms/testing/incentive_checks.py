@@ -189,7 +189,8 @@ def _find_steepest_perturbation(slopes: Matrix, k: int, goods: int, scale: Vecto
     Jacobian.
     """
     if not block:
-        return np.where(slopes[k] < 0, -1.0, 1.0)
+        signs: Vector = np.where(slopes[k] < 0, -1.0, 1.0)
+        return signs
     # Find the change in messages that moves the best response furthest in the Euclidean norm, as in power
     # iteration. Guess the direction u in which the response moves, and choose the change that moves it
     # furthest along u. Then set u to the actual direction of movement, and repeat.

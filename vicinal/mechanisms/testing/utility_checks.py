@@ -293,7 +293,7 @@ def check_utility(
         ValueError: for an unknown name in ``without``, or a class that lacks a required member.
     """
     name = type(utility).__name__
-    checked = cast("Utility", utility) if goods is None else Custom(cast("UserUtility", utility), goods, name)
+    checked = cast("Utility", utility) if goods is None else Custom(utility, goods, name)
     middle = np.zeros(checked.goods) if around is None else np.asarray(around, dtype=np.float64)
     region = UtilityTestRegion(checked, middle, size, seed)
     checks = {check_name: partial(check, region) for check_name, check in UTILITY_CHECKS.items()}

@@ -186,7 +186,7 @@ def _add_by_round(read_pieces: ReadPieces) -> Costs:
     totals = np.zeros((2, 0), np.int64)
     for rounds, *counts in read_pieces():
         rows = np.minimum(rounds, _LAST_TOTAL_ROUND)
-        totals = np.pad(totals, ((0, 0), (0, max(0, rows.max(initial=-1) + 1 - totals.shape[1]))))
+        totals = np.pad(totals, ((0, 0), (0, max(0, int(rows.max(initial=-1)) + 1 - totals.shape[1]))))
         for total, count in zip(totals, counts, strict=True):
             np.add.at(total, rows, count)
     rounds = np.arange(totals.shape[1], dtype=np.int64)

@@ -195,7 +195,9 @@ def _assign(rows: Aggregate, public: dict[str, object], draw: int) -> dict[str, 
     return {
         i: (
             market.to_outcome_index(i, market.assigned_matrix_index(column, i)),
-            tuple(sorted({market.to_outcome_index(i, j) for j in optimal.take(k, side).nonzero()[0]})),
+            tuple(
+                sorted({market.to_outcome_index(i, j) for j in optimal.take(k, side).nonzero()[0].tolist()})
+            ),
         )
         for i, (side, k) in market.seats.items()
     }

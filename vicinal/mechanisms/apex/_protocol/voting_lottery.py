@@ -178,7 +178,7 @@ class VotingMenu(SmoothVotingMenu):
         """Return the number of rounds."""
         return len(self._others)
 
-    def lotteries_and_charges(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
+    def lotteries_and_charges(self, row: Vector, bid: float | Vector) -> tuple[Matrix, Vector]:
         """Return each round's lottery and the voter's charge, if the voter reports the utilities ``row`` and
         bids ``bid``.
 

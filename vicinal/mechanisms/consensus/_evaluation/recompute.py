@@ -81,7 +81,7 @@ def _build_breadth_first_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
     """Return each agent's position in the breadth-first tree, with ties broken by the smallest id."""
     root = min(graph)
     hops = nx.single_source_shortest_path_length(graph, root)
-    positions = {i: {"root": root, "parent": None, "height": 0} for i in graph}
+    positions: dict[str, dict[str, Any]] = {i: {"root": root, "parent": None, "height": 0} for i in graph}
     for i in sorted(hops.keys() - {root}, key=hops.__getitem__, reverse=True):
         parent = positions[i]["parent"] = min(j for j in graph.successors(i) if hops[j] < hops[i])
         positions[parent]["height"] = max(positions[parent]["height"], positions[i]["height"] + 1)

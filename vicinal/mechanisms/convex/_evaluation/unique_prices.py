@@ -39,7 +39,7 @@ def measure_unique_price_errors(
     room = np.minimum(planner.limits.upper - load, load - planner.limits.lower)
     weights = np.abs([task.coefficients for task in planner.tasks.values()]).max(axis=0)[:, None]
     is_binding = _LEAST_PRICE * largest_entry(np.abs(optimal) * weights) * room <= gap * weights
-    errors = np.where(is_binding, np.abs(found - optimal), 0.0)
+    errors: Array = np.where(is_binding, np.abs(found - optimal), 0.0)
     if (errors <= OWN_SIZE_TOLERANCE * np.abs(optimal)).all():
         return np.zeros(errors.shape)  # this spares the work below
     limits, periods = np.nonzero(is_binding & (weights > 0))

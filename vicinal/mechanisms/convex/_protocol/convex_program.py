@@ -12,7 +12,7 @@ Array = NDArray[Any]
 
 def largest_entry(*values: Array | float) -> float:
     """Return the largest entry of all arguments, or 0 if no entry is positive."""
-    largest = 0.0
+    largest: Any = 0.0
     for value in values:
         largest = np.maximum.reduce(value, None, initial=largest)
     return float(largest)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def program(use: Any, cost: Any = 0.0, constraints: Iterable[Any] = ()) -> dict[str, Any]:
     """Compile a cvxpy model into a device of the ``convex`` environment.
 
-    It needs ``pip install cvxpy``, but the agents do not.
+    It needs ``pip install cvxpy``, and so Python 3.14. The agents do not import cvxpy.
 
     Args:
         use: an affine expression with the agent's use in each period.

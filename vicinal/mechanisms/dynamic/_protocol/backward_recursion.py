@@ -3,7 +3,7 @@
 import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -100,7 +100,7 @@ class BackwardStageSolver:
         """Solve one stage. Return its strategies and payoffs, and the regret, at every belief on the grid."""
         game, size = self.game, self.grid.size
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
-        residual = np.zeros(size)
+        residual: Any = np.zeros(size)
         for groups, points in self.classes.items():
             layout = StrategyLayout(outlook, groups)
             pi = [belief[:, points] for belief in self.beliefs]

@@ -57,7 +57,9 @@ def posterior_by_action(pi: Array, joint: Array, action: Array, unexpected: str)
             fallback = np.where(known, pi, sure)
         else:
             fallback = pi
-        rows.append(np.minimum(np.maximum(np.where(never, fallback, posterior), 0.0), 1.0))
+        row = np.where(never, fallback, posterior)
+        row = np.maximum(row, 0.0)
+        rows.append(np.minimum(row, 1.0))
     return np.array(rows)
 
 

@@ -123,17 +123,19 @@ def describe_wrong_posted_price(
 
     The price is compared with its neighbours on both sides, and with 16 prices between any two types.
     """
-    types, agents = np.array(rules["types"]), np.sum(counts)
-    is_present, rounding = np.greater(counts, 0), ROUNDING * types[-1]
+    counts, shares = np.asarray(counts), np.asarray(shares)
+    types, agents = np.array(rules["types"]), counts.sum()
+    is_present, rounding = counts > 0, ROUNDING * types[-1]
     demands = 2.0 * np.maximum(types - price, 0.0)
     allowed = max(OWN_SIZE_TOLERANCE * demands[is_present].max(), rounding)
-    if not np.abs(np.subtract(shares, demands))[is_present].max() <= allowed:
+    if not np.abs(shares - demands)[is_present].max() <= allowed:
         return f"the shares are not the demands at the price {price:.6g}"
 
     step = max(2.0 * OWN_SIZE_TOLERANCE * min(price, types[-1] - price), rounding)
     distant = np.linspace([0.0, *types[:-1]], types, 16).ravel()
     prices = np.array([price, price - step, price + step, *distant[np.abs(distant - price) > step]])
-    amounts = 2.0 * np.maximum(types - prices[:, None], 0.0)
+    surpluses = types - prices[:, None]
+    amounts = 2.0 * np.maximum(surpluses, 0.0)
     prior = np.dot(rules["weather"], rules["priors"])
     mean = amounts @ prior
     mean_square_of_total = agents * (amounts**2 @ prior) + agents * (agents - 1) * mean**2

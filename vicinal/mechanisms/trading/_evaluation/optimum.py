@@ -185,7 +185,8 @@ def _solve_link_prices(
         np.maximum.at(spent, link_of, need * prices[link_of] / total_price[agent_of])
         left = slack / supplies
         if error.max() < SOLVER_TOLERANCE and np.minimum(left, spent).max() < SOLVER_TOLERANCE:
-            return np.where(left > spent, 0.0, prices)
+            clearing: Vector = np.where(left > spent, 0.0, prices)
+            return clearing
         units = supplies * prices / spent if separate_centres else np.ones(size)
         centre = 0.1 * float(np.mean(prices * slack / units)) * units
         flat = np.bincount(

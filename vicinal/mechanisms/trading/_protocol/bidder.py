@@ -115,8 +115,10 @@ class LinkBidder:
         for link, holder in self._links.items():
             cost = self._costs[link]
             weight = 0.5 * (min(cost or 0.0, 1.0) + 1.0 / len(self._links))
-            coefficient = (self._coefficients[link],) if self._coefficients else ()
-            bids[holder] = (*bids.get(holder, ()), (link, cost, self._amount, weight, claim, *coefficient))
+            bid: LinkBid = (link, cost, self._amount, weight, claim)
+            if self._coefficients:
+                bid = (link, cost, self._amount, weight, claim, self._coefficients[link])
+            bids[holder] = (*bids.get(holder, ()), bid)
         return bids
 
     def current_spending(self) -> tuple[float, ...]:

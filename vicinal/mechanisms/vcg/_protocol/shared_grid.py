@@ -177,7 +177,9 @@ class _Search:
         """
         with np.errstate(all="ignore"):
             bounds = [grid.bound_improvement(_NOISE * self.stakes) for grid in self.grids]
-            own = np.append(extra, np.fmin(np.maximum(np.concatenate(bounds) / allowed, 0.0), 1e100))
+            relative = np.concatenate(bounds) / allowed
+            relative = np.maximum(relative, 0.0)
+            own = np.append(extra, np.fmin(relative, 1e100))
         worst = np.maximum(own, (yield from combine_others(self._tree, own, np.maximum)))
         for grid, uncertainty in zip(self.grids, _split(worst[len(extra) :], bounds), strict=True):
             grid.split(uncertainty)

@@ -8,7 +8,7 @@ tuned on the thesis' game and on random ones.
 import random
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -169,7 +169,8 @@ def _estimate_action_values(game: TypedGame, automaton: Automaton) -> list[Array
 
 
 def _mark_best_actions(game: TypedGame, q: list[Array]) -> Array:
-    return flatten(worth >= worth.max(axis=1, keepdims=True) - 1e-9 * game.largest_reward for worth in q)
+    marks: list[Any] = [worth >= worth.max(axis=1, keepdims=True) - 1e-9 * game.largest_reward for worth in q]
+    return flatten(marks)
 
 
 def _switch_worst_types(game: TypedGame, automaton: Automaton) -> Automaton:

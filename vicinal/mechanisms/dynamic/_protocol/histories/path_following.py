@@ -111,7 +111,7 @@ def _correct(
             newton = smoothed.linearise(position[:-1], position[-1] * weights)
         direction = -newton.orientation * np.append(newton.slope, 1.0)
         change = np.append(newton.correction, 0)
-        if not np.isfinite([direction, change]).all():
+        if not (np.isfinite(direction).all() and np.isfinite(change).all()):
             return None
         direction /= np.abs(direction).max()
         direction /= math.sqrt(_dot(direction, direction))

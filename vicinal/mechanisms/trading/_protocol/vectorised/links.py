@@ -133,7 +133,10 @@ class LinkArrays:
         theta = 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * saturating_power(last, 2.0)))
         restart = np.isnan(moved) | ((price - new) * moved > 0.0)
         self._before[has_bids], self._theta[has_bids] = new, np.where(restart, 1.0, theta)
-        return np.maximum(new + np.where(restart, 0.0, (last - 1.0) / theta * moved), 0.25 * new)
+        extrapolated: Vector = np.maximum(
+            new + np.where(restart, 0.0, (last - 1.0) / theta * moved), 0.25 * new
+        )
+        return extrapolated
 
 
 def _predicted_clearing_prices(

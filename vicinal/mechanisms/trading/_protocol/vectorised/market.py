@@ -4,7 +4,7 @@ converts the arrays to and from messages for agents outside the group.
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
@@ -97,7 +97,8 @@ class MarketBatch:
             self._bid_links[span], self._bids[span].tolist(), strict=True
         ):
             if holder != self._configs[k].agent:
-                by_holder[holder] = (*by_holder.get(holder, ()), (link, _nan_to_free_request(cost), *rest))
+                bid: Any = (link, _nan_to_free_request(cost), *rest)
+                by_holder[holder] = (*by_holder.get(holder, ()), bid)
         return by_holder
 
     def current_spending(self, k: int) -> tuple[float, ...]:
