@@ -80,7 +80,7 @@ def test_run_sweep_compare_and_page_give_the_same_notices(tmp_path, logged, name
     sweep = {"agent": mechanism, "seeds": [loaded.spec.seed], "out": tmp_path / "sweep", "jobs": 1}
     shown = {
         "sweep": logged(vicinal.sweep, source, **sweep, **arguments),
-        "reused sweep": logged(vicinal.sweep, source, **sweep, **arguments),
+        "reused sweep": logged(vicinal.sweep, source, **sweep, resume=True, **arguments),
         "page": open_page(tmp_path / "run")["notices"],
     }
     if not isinstance(mechanism, dict):  # `compare` takes no protocol function
@@ -97,7 +97,7 @@ def test_a_sweep_says_what_its_gain_leaves_out_even_if_it_is_repeated_without_th
     private = {agent: {"value": value, "role": "normal"} for agent, value in PRIVATE.items()}
     options = {"agent": notice_sources.Priority, "private": private, "lockstep": True, "jobs": 1}
     for more in ({"gain": True}, {"sent": True}):
-        lines = logged(vicinal.sweep, PATH, out=tmp_path, **options, **more)
+        lines = logged(vicinal.sweep, PATH, out=tmp_path, resume=True, **options, **more)
         assert sum("did not vary role" in line for line in lines) == 1
 
 

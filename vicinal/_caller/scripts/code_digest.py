@@ -108,11 +108,12 @@ def digest_value(value: object) -> Digest:
     digest = Digest()
     digest.text = _hash(value, digest)
     _follow_variables(digest)
-    if digest.has_users_code or digest.modules:
-        settings = _list_script_settings(_collect_files(digest).modules)
-        digest.reached["what the script sets in modules"] = _hash_assignments(_get_script(), settings, digest)
-        _follow_variables(digest)
-        digest.reached |= _collect_files(digest).digests
+    script = _get_script()
+    for package in sorted({name.partition(".")[0] for name in _collect_files(digest).modules}):
+        settings = _list_script_settings(package)
+        digest.reached[f"what the script sets in {package}"] = _hash_assignments(script, settings, digest)
+    _follow_variables(digest)
+    digest.reached |= _collect_files(digest).digests
     return digest
 
 
@@ -194,20 +195,20 @@ def _is_computed(scope: Mapping[str, Any], assignments: list[Assignment], seen: 
 def _is_computed_by_script(scope: Mapping[str, Any], name: str) -> bool:
     """Return whether the script computes a variable of a module, as in ``model.START = time.time()``."""
     script = _get_script()
-    settings = [] if scope is script else _list_script_settings([str(scope.get("__name__"))])
+    package = str(scope.get("__name__")).partition(".")[0]
+    settings = [] if scope is script else _list_script_settings(package)
     return _is_computed(script, [x for x in settings if x.target.endswith(f".{name}")], set())
 
 
-def _list_script_settings(modules: Iterable[str]) -> list[Assignment]:
-    """Return the script's assignments to parts of these modules, such as ``settings.RATE = 2``."""
+def _list_script_settings(package: str) -> list[Assignment]:
+    """Return the script's assignments to parts of a module or package, such as ``settings.RATE = 2``."""
     script = _get_script()
-    packages = {module.partition(".")[0] for module in modules}
     settings = []
-    for name in list_assigned_variables(script) if packages else ():
+    for name in list_assigned_variables(script):
         assignments = list_assignments(name, script)
         value = script.get(name)
         homes = [value.__name__ if type(value) is ModuleType else name, *(x.module for x in assignments)]
-        if any(str(home).partition(".")[0] in packages for home in homes):
+        if any(str(home).partition(".")[0] == package for home in homes):
             settings += [x for x in assignments if x.target != name]
     return settings
 

@@ -82,7 +82,7 @@ def announce_reused_rows(out: Path, reused: int, total: int, *, progress: bool |
     """Say on standard error that rows are reused, unless ``progress`` or the log level asks for quiet."""
     _announce(
         f"{out}: {reused} of {total} runs are already done and are reused; "
-        f"to compute them again, delete this folder or choose another {spell_option('out')}",
+        f"to compute them again, choose another {spell_option('out')}",
         progress=progress,
     )
 
