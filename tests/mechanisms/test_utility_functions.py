@@ -126,7 +126,6 @@ def test_a_flawed_function_is_refused_with_agent_and_amount(mechanism, function,
     ("last", "arguments", "message"),
     [
         (log1p, {"agent": "public-goods"}, "never falls"),
-        (lambda x: -3 * x, {"agent": "public-goods"}, "level 0, so the answer is not to provide"),
         (lambda x: -x / 2, {"agent": {"name": "public-goods", "payments": "vcg"}}, "without 2 never"),
         (log, {"capacities": [1, 2]}, "of 2 arguments"),
         (log, {"capacity": 1, "environment": {"floor": -1}}, "no negative floor"),

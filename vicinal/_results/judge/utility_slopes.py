@@ -60,6 +60,8 @@ def _measure_near(spec: Mapping[str, Any], amount: float) -> tuple[float, float,
 
     valuation = build_valuation(spec)
     x = max(amount, 1e-6 * spec[MOST] if spec[MOST] else 1e-12)
+    if not (amount or spec[MOST]):  # a public good that is not provided
+        x = 1e-6 * getattr(valuation, "reach", 1.0)
     contradiction, hidden, size = measure_slope(valuation, x)
     if spec[MOST] and 0.0 < amount < x and hidden > SLOPE_ACCURACY * size:
         return measure_slope(valuation, amount)  # beside a vast capacity, x may lie beyond the agent's peak

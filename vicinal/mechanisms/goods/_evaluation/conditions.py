@@ -88,7 +88,8 @@ class OptimalityConditions:
         They enclose the slopes within the allowance, as the utility is concave. At a bound, one is infinite.
         """
         utility, goods = build(table), amounts.size
-        low = np.asarray(table.get("floor", np.full(goods, -np.inf)))
+        least = 0.0 if self._rules.get("unscaled_level") else -np.inf
+        low = np.asarray(table.get("floor", np.full(goods, least)))
         high = np.asarray(table.get("ceiling", np.full(goods, np.inf)))
         # An error in the other goods shifts a slope that depends on them.
         coupling = 0.0 if utility.separable else goods * float(utility.curvature[1].max()) * self._accuracy

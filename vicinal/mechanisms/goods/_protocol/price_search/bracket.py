@@ -26,6 +26,8 @@ CANDIDATES_PER_BATCH = 25
 # otherwise. The third is the absolute value of the first.
 REPLY_ROWS = 3
 _RESOLUTION = 16 * sys.float_info.epsilon
+# Fitted slopes have about this relative error, so a first unit that gains less is not worth its cost.
+_FIRST_UNIT_RESOLUTION = 1e-11
 # The smallest magnitude of a root that the search considers, as a multiple of the typical price or amount.
 _MIN_ROOT_RATIO = 2.0**-70
 # The largest such magnitude.
@@ -51,14 +53,23 @@ class _PriceBracket:
 
     Args:
         is_guess: whether ``unit`` may be off by many orders, so that it must not limit the search.
+        is_floored_level: whether the root is the level of a public good that cannot be negative.
     """
 
-    def __init__(self, target: float, unit: float, at_most: bool, is_guess: bool = False) -> None:
+    def __init__(
+        self,
+        target: float,
+        unit: float,
+        at_most: bool,
+        is_guess: bool = False,
+        is_floored_level: bool = False,
+    ) -> None:
         self.resolution = _MIN_ROOT_RATIO * (min(unit, 1.0) if is_guess else unit)
         self.reach = _MAX_ROOT_RATIO * (max(unit, 1.0) if is_guess else unit)
         self.target = target
         self.unit = unit
-        self.at_most = at_most
+        self.at_most = at_most or is_floored_level
+        self.is_floored_level = is_floored_level
         self.direction = 0.0
         self.near: _EvaluatedCandidate | None = None
         self.far: _EvaluatedCandidate | None = None
@@ -122,6 +133,9 @@ class _PriceBracket:
             if end.total[1] * missing > 0.0:
                 reply = reply + missing * end.reply[1] / end.total[1]
                 break
+        if self.is_floored_level and not self.direction and near.total[2]:
+            # Nobody wants the good at personal prices above the marginal values, and these add up to zero.
+            reply = reply + missing * near.reply[2] / near.total[2]
         if self.done and near.position == 0.0:
             return 0.0, reply
         return near.position + fraction * (far.position - near.position), reply
@@ -137,7 +151,8 @@ class _PriceBracket:
         if infinite:
             return math.copysign(1.0, infinite)
         excess = finite - self.target
-        return math.copysign(1.0, excess) if abs(excess) > _RESOLUTION * size else 0.0
+        resolution = _FIRST_UNIT_RESOLUTION if self.is_floored_level and not point.position else _RESOLUTION
+        return math.copysign(1.0, excess) if abs(excess) > resolution * size else 0.0
 
     def _fraction(self, near: _EvaluatedCandidate, far: _EvaluatedCandidate, slack: float = 0.0) -> float:
         drop = near.total[0] - far.total[0]
@@ -158,7 +173,8 @@ class RootSearch:
         at_most = bool(rules.get("at_most"))
         is_guess = bool(rules.get("unscaled_level") and rules.get("own_scales"))
         self._brackets = [
-            _PriceBracket(c, unit, at_most, is_guess) for c, unit in zip(targets, units, strict=True)
+            _PriceBracket(c, unit, at_most, is_guess, bool(rules.get("unscaled_level")))
+            for c, unit in zip(targets, units, strict=True)
         ]
 
     @property
