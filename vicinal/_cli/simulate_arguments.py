@@ -19,6 +19,7 @@ Bandwidth and latency have no effect on protocols."""
 EXAMPLES = """examples:
   vicinal simulate --seeds 0-99 --jobs 2      # 100 random networks, each with random faults
   vicinal simulate --seeds 42-42 --trace      # replay one seed and print its case
+  vicinal simulate --seeds 21 --save 21.json  # also write its problem, for vicinal run
   vicinal simulate star-9 --seeds 0-9         # one scenario under ten fault schedules
   vicinal simulate raft.toml --explore        # async agents, under faults that the search chooses
 """
@@ -40,6 +41,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     parser.add_argument("--quiet", action="store_true", help="do not show progress")
     parser.add_argument("--trace", action="store_true", help="print each seed's case and trace hash")
+    parser.add_argument(
+        "--save",
+        metavar="FILE",
+        help="write the problem that one seed draws as a JSON scenario, without its faults",
+    )
     explore_group = parser.add_argument_group(
         "async agents",
         "With mechanism.agent, --explore implies --hold (unless --without has delay),\n"

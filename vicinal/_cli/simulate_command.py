@@ -3,6 +3,7 @@
 import sys
 import time
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import networkx as nx
@@ -16,6 +17,7 @@ from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import protect_sigterm_from_agents
 from vicinal._cli.run_command import make_warning_printer
 from vicinal._show.progress_counter import ProgressCounter
+from vicinal._studies.simulate.cases import generate_case
 from vicinal._studies.simulate.run_cases import SeedResult, SeedTally, simulate_seeds
 from vicinal.errors import UserError
 
@@ -43,6 +45,8 @@ def _simulate(arguments: argparse.Namespace) -> int:
     scenarios = [_load_scenario(source, arguments.overrides) for source in arguments.scenario]
     if arguments.overrides and not scenarios:
         raise UserError(f"--set {arguments.overrides[0]}: needs a scenario to change")
+    if arguments.save is not None:
+        _save_drawn_scenario(Path(arguments.save), seeds, scenarios)
     if async_scenarios := [loaded for loaded in scenarios if loaded._has_async_agents]:
         from vicinal._cli.simulate_async import simulate_async_agents
 
@@ -69,6 +73,23 @@ def _parse_seeds(arguments: argparse.Namespace) -> Sequence[int]:
             f"--seeds {arguments.seeds}: --explore takes one seed; add --seconds to search longer"
         )
     return seeds
+
+
+def _save_drawn_scenario(path: Path, seeds: Sequence[int], scenarios: Sequence[LoadedScenario]) -> None:
+    if scenarios or len(seeds) > 1:
+        raise UserError("--save: needs one seed and no scenario, as in --seeds 21")
+    if path.suffix != ".json":
+        raise UserError(f"--save {path}: expected a name that ends in .json")
+    instance = generate_case(seeds[0]).instance
+    if instance.drawn_scenario is None:
+        raise UserError(
+            f"--save: seed {seeds[0]} draws {instance.name}; only goods and networks are scenarios"
+        )
+    try:
+        with path.open("x", encoding="utf-8") as file:
+            file.write(instance.drawn_scenario + "\n")
+    except OSError as error:
+        raise UserError(f"--save {path}: {error.strerror}; expected a new file") from None
 
 
 def _require_valid_options(arguments: argparse.Namespace) -> None:

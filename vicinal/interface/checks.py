@@ -14,6 +14,7 @@ FEASIBILITY = "feasibility"
 TAXES = "taxes"
 RATIONALITY = "individual-rationality"
 CONTRACTION = "contraction"
+REPORTED_RESULTS_CHECK = "reported-results"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,5 @@
 """Test a run's statistics against reports whose totals are known, and the checks of a simulated run."""
 
-import math
 from dataclasses import replace
 
 import pytest
@@ -10,7 +9,7 @@ from tests.results.judge.made_up_runs import load, make_up_run, report
 from tests.results.judge.verdict_subjects import Auction
 from vicinal._results.judge.components import MembershipLog
 from vicinal._results.judge.run_statistics import RunReports, compute_run_statistics
-from vicinal._results.judge.simulated_run import find_result_errors, find_tax_sum_errors, graph_diameter
+from vicinal._results.judge.simulated_run import find_result_errors, graph_diameter
 from vicinal.errors import RunFailed
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Allocation
@@ -140,11 +139,6 @@ def test_a_run_that_completed_no_round_has_no_time_for_the_first():
         run.loaded, RunReports("run", "processes", run.reports, 1.0, 100.0)
     )
     assert statistics["first_round_seconds"] is None
-
-
-@pytest.mark.parametrize(("taxes", "errors"), [([1e16, 1.0, -1e16], 0), ([1.0, math.inf], 1)])
-def test_the_taxes_of_a_simulated_run_must_have_a_finite_sum(taxes, errors):
-    assert len(list(find_tax_sum_errors(taxes))) == errors
 
 
 def test_a_simulated_run_is_checked_against_the_optimum_of_its_environment():

@@ -61,7 +61,7 @@ def test_buggy_driver_fails_on_some_seed_and_the_correct_one_does_not(driver, fi
 
 @pytest.mark.parametrize(
     ("driver", "first", "every"),
-    [(bugs.ForgetsPrevious, 152, 0.11), (bugs.LeavesEarly, 113, None)],
+    [(bugs.ForgetsPrevious, 159, 0.11), (bugs.LeavesEarly, 113, None)],
     ids=lambda value: getattr(value, "__name__", "-"),
 )
 def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every):

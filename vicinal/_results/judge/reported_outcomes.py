@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.notice import Notice
 from vicinal._results.judge.split_runs import restrict_scenario_to_agents
 from vicinal.interface._declarations.overrides import is_outdated
-from vicinal.interface.checks import Check, measured
+from vicinal.interface.checks import REPORTED_RESULTS_CHECK, Check, measured
 from vicinal.interface.mechanism import Mechanism
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
@@ -94,4 +94,4 @@ def _find_mismatch(
 def check_misreported_outcome(mismatch: str) -> Check:
     """Return the failed check for a mismatch that ``compare_reported_outcomes`` found."""
     reason = "the agents' results, compared with what the mechanism's rules give"
-    return measured("reported-results", 1.0, 0.0, reason, mismatch, value="differ")
+    return measured(REPORTED_RESULTS_CHECK, 1.0, 0.0, reason, mismatch, value="differ")

@@ -5,18 +5,19 @@ the lockstep run. Runs under faults must equal that run bit for bit, so the chec
 gets the verdict of ``vicinal run`` instead, in ``_studies.simulate.scenario_verdict``.
 """
 
-import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 import networkx as nx
 
+from vicinal._results.judge.reported_outcomes import can_recompute_outcome
 from vicinal._results.judge.result import Result, evaluate_with_mechanism
 from vicinal._results.judge.result_defaults import fill_result_defaults
 from vicinal.interface import checks, plugins
 from vicinal.interface._claim_checks import list_mechanism_checks
 from vicinal.interface._run_data.component import Component
 from vicinal.interface.game import FinishedRun, Game
+from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.topologies._graphs.diameter import measure_diameter
@@ -63,10 +64,15 @@ def find_failed_checks(
     game = Game(rules, {i: dict(config.utility) for i, config in parts.items()}, graph)
     free = any(config.free for config in parts.values())
     environment = plugins.environment(mechanism.environments[0]) if len(mechanism.environments) == 1 else None
-    numbers = evaluate_with_mechanism(
-        mechanism, FinishedRun(game, (component,), plain_results, free, environment=environment)
-    )
+    run = FinishedRun(game, (component,), plain_results, free, environment=environment)
+    numbers = evaluate_with_mechanism(mechanism, run)
     judged = list_mechanism_checks(mechanism, Result.of_play(mechanism.name, component, first, numbers))
+    if (
+        can_recompute_outcome(mechanism)
+        and is_bundled(mechanism)
+        and all(x.verdict != "fail" for x in judged)
+    ):
+        judged += filter(None, [mechanism._compare_outcome(run, numbers)])
     yield from (describe_failed_check(check) for check in judged if check.verdict == "fail")
 
 
@@ -75,13 +81,6 @@ def describe_failed_check(check: checks.Check) -> str:
     limit = "" if check.tolerance is None else f", limit {check.tolerance:.3g}"
     flaw = f"; {check.flaw}" if check.flaw else ""
     return f"{check.name}: {check.text}{limit}{flaw}"
-
-
-def find_tax_sum_errors(taxes: Sequence[float]) -> Iterator[str]:
-    """Yield a violation if the sum of the taxes is not finite."""
-    total = math.fsum(taxes)
-    if not math.isfinite(total):
-        yield f"the taxes add up to {total}"
 
 
 def graph_diameter(parts: Mapping[AgentId, AgentConfig]) -> int:

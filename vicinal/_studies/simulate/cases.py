@@ -10,7 +10,6 @@ import math
 import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal._caller.request.masked_runs import refuse_masked_sums
@@ -24,7 +23,7 @@ from vicinal._studies.simulate.instances import (
     mechanisms_for_topology,
     shuffle_by_seed,
 )
-from vicinal._studies.simulate.scenario_verdict import find_broken_guarantees
+from vicinal._studies.simulate.scenario_verdict import add_judge
 from vicinal._studies.simulate.stores import RELIABLE_STORE_KINDS, STORE_KINDS
 from vicinal.interface import plugins
 from vicinal.interface.game import Workload
@@ -371,6 +370,7 @@ def _generate_membership_case(seed: int) -> SimulationCase:
         base_instance.workload,
         base_instance.protocol,
         base_instance.reference_run(),
+        drawn_scenario=base_instance.drawn_scenario,
     )
     faults = _generate_membership_faults(rng, base_instance, seed, grace=grace, continues=continues)
     store = rng.choice(("memory", "memory", "none", "torn"))
@@ -477,7 +477,7 @@ def instance_from_scenario(loaded: LoadedScenario) -> SimulationInstance:
         # A mechanism's ``Workload`` generates random problems and checks their results. It is optional here:
         # the scenario supplies the problem, and the mechanism's ordinary checks can test the results.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
-        workload = replace(workload, promises=workload.promises or partial(find_broken_guarantees, loaded))
+        workload = add_judge(workload, loaded)
         _INSTANCE_CACHE[key] = SimulationInstance(str(loaded.spec.name), configs, workload, scenario=loaded)
     return _INSTANCE_CACHE[key]
 

@@ -6,16 +6,18 @@ can reuse each reference run.
 """
 
 import hashlib
+import json
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
 from vicinal._results.judge import simulated_run
-from vicinal._studies.simulate.scenario_verdict import explain_failed_run
+from vicinal._studies.simulate.scenario_verdict import add_judge, explain_failed_run
 from vicinal.broker import codec
 from vicinal.interface import plugins
 from vicinal.interface.game import Game
@@ -28,6 +30,7 @@ from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.topologies._graphs.generators import numbered_agent_ids
+from vicinal.topologies.scenario import resolve_scenario
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Workload
@@ -79,7 +82,8 @@ class SimulationInstance:
         parts: each agent's configuration.
         workload: the workload that the instance was sampled from, which defines its guarantees.
         protocol: a generator function that takes a configuration and an optional snapshot.
-        scenario: the scenario, if the instance has all agents of one.
+        scenario: the user's scenario, if the instance has all agents of one.
+        drawn_scenario: the text of a scenario file, if the workload has drawn one.
     """
 
     name: str
@@ -89,6 +93,7 @@ class SimulationInstance:
     _reference: ReferenceRun | None = field(default=None, repr=False)
     _hashes_by_epoch: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
     scenario: LoadedScenario | None = field(default=None, repr=False, kw_only=True)
+    drawn_scenario: str | None = field(default=None, repr=False, kw_only=True)
 
     @property
     def guarantee_check(self) -> simulated_run.GuaranteeCheck:
@@ -283,7 +288,24 @@ def build_instance(topology: str, workload: str, number: int, free: bool = False
     rng = random.Random(f"instance {topology} {workload} {number}{' free' if free else ''}")
     selected_workload = workloads_by_mechanism(free=free)[workload]
     graph = selected_workload.graph(TOPOLOGIES[topology](rng))
-    rules, utilities = selected_workload.draw(graph, rng)
-    configs = Game(rules, utilities, graph).parts(RUN_ID, record_every=0, tick=selected_workload.tick)
-    label = f"{'free-' if free else ''}{rules.get('primitive', workload)}"
-    return SimulationInstance(f"{topology}/{label}/{number}", configs, selected_workload)
+    drawn = selected_workload.draw(graph, rng)
+    prefix = f"{topology}/{'free-' if free else ''}"
+    if isinstance(drawn, tuple):
+        rules, utilities = drawn
+        configs = Game(rules, utilities, graph).parts(RUN_ID, record_every=0, tick=selected_workload.tick)
+        return SimulationInstance(
+            f"{prefix}{rules.get('primitive', workload)}/{number}", configs, selected_workload
+        )
+    synchrony = {"synchrony": {"mode": "free", "tick": selected_workload.tick}} if free else {}
+    text = json.dumps({"topology": _write_topology(graph), **drawn, **synchrony}, indent=2)
+    loaded = resolve_scenario(Path(f"{workload}.json"), text, json.loads(text), {})
+    configs = {i: replace(config, record_every=0) for i, config in loaded.parts(RUN_ID).items()}
+    judged_workload = add_judge(selected_workload, loaded)
+    return SimulationInstance(f"{prefix}{workload}/{number}", configs, judged_workload, drawn_scenario=text)
+
+
+def _write_topology(graph: nx.DiGraph) -> dict[str, Any]:
+    """Return the section ``[topology]``, whose arrows point from the sender to the receiver."""
+    if all(graph.has_edge(j, i) for i, j in graph.edges):
+        return {"edges": sorted((i, j) for i, j in graph.edges if i < j)}
+    return {"directed": True, "edges": sorted((j, i) for i, j in graph.edges)}

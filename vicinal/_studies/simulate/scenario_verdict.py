@@ -1,16 +1,21 @@
 """Judge the simulated runs of a scenario with the judge of ``vicinal run``."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.spelling import format_count
+from vicinal._caller.request.notices import log_notice
 from vicinal._functions.result_keys import EXPECTED_CHECK
+from vicinal._results.judge.reported_outcomes import check_misreported_outcome, compare_reported_outcomes
 from vicinal._results.judge.result import evaluate_reports
 from vicinal._results.judge.run_statistics import RunReports
 from vicinal._results.judge.simulated_run import describe_failed_check, find_size_errors
 from vicinal._results.judge.split_runs import restrict_scenario_to_agents
 from vicinal._results.judge.verdict_summary import describe_wrong_answer
 from vicinal.errors import RunFailed, UserError
+from vicinal.interface.checks import REPORTED_RESULTS_CHECK
+from vicinal.interface.game import FinishedRun, Workload
 from vicinal.runner._modes.lockstep import build_lockstep_report
 from vicinal.runner._modes.unrecorded_run import run_unrecorded
 
@@ -47,19 +52,43 @@ def passes_on_virtual_network(loaded: LoadedScenario) -> bool:
         return False
 
 
-def find_broken_guarantees(
-    loaded: LoadedScenario, configs: Configs, results: Results, records: MeasurementRounds
-) -> Iterator[str]:
-    """Yield the failed checks of a mechanism among some connected agents, if they have converged.
+def add_judge(workload: Workload, loaded: LoadedScenario) -> Workload:
+    """Return a workload whose promises include the checks of a run of this scenario."""
 
-    A protocol function has none. Its ``expected`` and ``eventually`` speak of all agents.
-    """
-    if loaded.spec.mechanism.name == "protocol":
-        return
-    yield from find_size_errors(configs, results)
-    result = _judge(loaded, configs, results, len(records))
-    if not result.stopped_unsatisfied:
-        yield from map(describe_failed_check, result._broken)
+    def promises(configs: Configs, results: Results, records: MeasurementRounds) -> Iterator[str]:
+        if workload.promises is None:
+            own = find_size_errors(configs, results)
+        else:
+            own = workload.promises(configs, results, records)
+        failed = _find_failed_checks(loaded, configs, results, len(records), workload.unconverged_checks)
+        yield from dict.fromkeys([*own, *failed])
+
+    # A protocol function has no such checks. Its ``expected`` and ``eventually`` speak of all agents.
+    is_function = loaded.spec.mechanism.name == "protocol"
+    return replace(workload, promises=(lambda *run: iter(())) if is_function else promises)
+
+
+def _find_failed_checks(
+    loaded: LoadedScenario,
+    configs: Configs,
+    results: Results,
+    rounds: int,
+    unconverged_checks: Collection[str],
+) -> Iterator[str]:
+    """Yield the failed checks among some connected agents. Unless they have converged, only some count."""
+    loaded, reports = _build_reports(loaded, configs, results, rounds)
+    result = evaluate_reports(loaded, reports)
+    failed = result._broken
+    if result.stopped_unsatisfied:
+        failed = [check for check in failed if check.name in unconverged_checks]
+        if REPORTED_RESULTS_CHECK in unconverged_checks:  # a run makes this check only if it passes
+            by_agent = {i: report["result"] for i, report in reports.reports.items()}
+            run = FinishedRun(loaded.game(), tuple(result.components), by_agent, free=False)
+            if mismatch := compare_reported_outcomes(
+                loaded, reports.reports, run, result.numbers, log_notice
+            ):
+                failed.append(check_misreported_outcome(mismatch))
+    yield from map(describe_failed_check, failed)
 
 
 def find_failed_conditions(loaded: LoadedScenario, configs: Configs, results: Results) -> Iterator[str]:
@@ -70,10 +99,17 @@ def find_failed_conditions(loaded: LoadedScenario, configs: Configs, results: Re
 
 
 def _judge(loaded: LoadedScenario, configs: Configs, results: Results, rounds: int) -> Result:
+    return evaluate_reports(*_build_reports(loaded, configs, results, rounds))
+
+
+def _build_reports(
+    loaded: LoadedScenario, configs: Configs, results: Results, rounds: int
+) -> tuple[LoadedScenario, RunReports]:
+    """Return the scenario of these agents, and their results as the reports of a run."""
     reports = {
         i: build_lockstep_report(config, results[i], rounds, 0) | {"absent": dict.fromkeys(config.absent)}
         for i, config in configs.items()
     }
     if any(config.absent for config in configs.values()):
         loaded = restrict_scenario_to_agents(loaded, reports, reports)
-    return evaluate_reports(loaded, RunReports("sim", "lockstep", reports, 0.0))
+    return loaded, RunReports("sim", "lockstep", reports, 0.0)

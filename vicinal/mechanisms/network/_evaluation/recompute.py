@@ -8,8 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal.interface._judging.comparison import relative_difference
-from vicinal.interface.checks import Check, measured
-from vicinal.mechanisms._result_fields import REPORTED_RESULTS_CHECK
+from vicinal.interface.checks import REPORTED_RESULTS_CHECK, Check, measured
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._evaluation.outcome_measures import list_constraints
 from vicinal.mechanisms.network._evaluation.tax_formulas import compute_taxes

@@ -1,38 +1,30 @@
 """Random network problems for ``vicinal simulate``, and the invariants that their runs must satisfy."""
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal._results.judge.simulated_run import MeasurementRounds, find_tax_sum_errors
 from vicinal.interface.game import Workload
 from vicinal.mechanisms.network._evaluation import outcome_measures
-from vicinal.mechanisms.network._evaluation.optimum import solve_optimum
 from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.mechanisms.network._protocol.agent.restriction import restrict_private_input
-from vicinal.mechanisms.network._protocol.contracts.contract import AllocationAndTax
 from vicinal.mechanisms.network._protocol.schema import (
-    NetworkRules,
     ResolvedLink,
     ValuationParameters,
     network_input,
     network_rules,
 )
-from vicinal.mechanisms.network._scenario import link_network
 from vicinal.mechanisms.network._scenario.rules import (
     BALANCE_OPTIONS,
     MAX_STEP_BY_PRICE_RULE,
-    add_default_floor,
-    build_public_rules,
 )
-from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
     import random
 
+    from vicinal._results.judge.simulated_run import MeasurementRounds
     from vicinal.mechanisms.network._protocol.agent.protocol import NetworkAgentResult
     from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
     from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
@@ -45,60 +37,46 @@ if TYPE_CHECKING:
 # because simulating their faults is slow.
 ITERATION_LIMITS = (2, 3, 4, 5, 12)
 
-PrivateInputsByAgent = dict[str, dict[str, Any]]
 
-
-def sample_network_problem(
-    mechanism: str, graph: nx.DiGraph, rng: random.Random
-) -> tuple[dict[str, Any], PrivateInputsByAgent]:
-    """Generate a random network problem, and return its public rules and each agent's private input. The
-    agents that share a link are connected in ``graph``.
-
-    In a directed graph all agents are on every link, because subgraphs need not be strongly connected.
-    """
+def sample_network_scenario(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> dict[str, Any]:
+    """Return a random scenario's sections. The agents that share a link are connected in ``graph``."""
     agents = sorted(graph)
-    is_undirected = all(graph.has_edge(j, i) for i, j in graph.edges)
     # The setting balance = "everywhere" needs at least five agents on every link.
     balances_everywhere = mechanism == "linear" and len(agents) >= 5 and rng.random() < 0.25
-    links = _sample_links(graph, rng, is_undirected=is_undirected, large=balances_everywhere)
+    links = _sample_links(graph, rng, large=balances_everywhere)
     price_rule = rng.choice(_list_price_rules(mechanism, len(agents)))
     families = ["log", "square-root", "alpha-fair", "exponential"]
     valuations = {i: _sample_valuation(rng.choice(families), rng) for i in agents}
 
     is_stepwise = price_rule in MAX_STEP_BY_PRICE_RULE
-    may_sum_over_trees = mechanism != "multicast" and is_undirected and not is_stepwise
-    settings = {
+    may_sum_over_trees = mechanism != "multicast" and not is_stepwise
+    settings: dict[str, Any] = {
         "name": mechanism,
         "balance": "everywhere" if balances_everywhere else rng.choice(BALANCE_OPTIONS[mechanism][:2]),
-        "exchange": "convergecast" if may_sum_over_trees and len(links) % 2 else "flood",
         "prices": price_rule,
-        "moves": 1 if is_stepwise else 1 + len(links) % 3,
     }
-    spec = Scenario.model_validate(
-        {
-            "name": mechanism,
-            "topology": {"edges": list(graph.edges)},
-            "environment": {"kind": "network"},
-            "mechanism": settings,
-            "stopping": {"tolerance": 1e-2, "max_rounds": _sample_iteration_limit(len(agents), rng)},
-        }
-    )
+    if rng.random() < 0.5:  # otherwise the defaults choose both
+        settings["exchange"] = "convergecast" if may_sum_over_trees and len(links) % 2 else "flood"
+        settings["moves"] = 1 if is_stepwise else 1 + len(links) % 3
 
     groups: dict[str, tuple[str, ...]] = {}
     if mechanism == "multicast":
         groups = _split_into_multicast_groups(agents, links)
-    elif mechanism == "linear" and is_undirected and not balances_everywhere:
+    elif mechanism == "linear" and not balances_everywhere:
         groups = _sample_public_good(graph, links, rng)
-    network = link_network.LinkNetwork(links, groups, tuple(agents))
-    inputs = link_network.private_inputs_from_network(
-        network, add_default_floor(spec), spec.mechanism, valuations
-    )
-    return build_public_rules(spec), cast("PrivateInputsByAgent", inputs)
+    return {
+        "environment": {
+            "kind": "network",
+            "links": links,
+            "groups": groups,
+            "valuations": {"agents": valuations},
+        },
+        "mechanism": settings,
+        "stopping": {"tolerance": 1e-2, "max_rounds": _sample_iteration_limit(len(agents), rng)},
+    }
 
 
-def _sample_links(
-    graph: nx.DiGraph, rng: random.Random, *, is_undirected: bool, large: bool
-) -> dict[str, ResolvedLink]:
+def _sample_links(graph: nx.DiGraph, rng: random.Random, *, large: bool) -> dict[str, ResolvedLink]:
     """Draw at least two links, until every agent uses one. ``large`` links have five users or more."""
     agents = sorted(graph)
     links: dict[str, ResolvedLink] = {}
@@ -106,8 +84,8 @@ def _sample_links(
     while uncovered or len(links) < 2:
         start = rng.choice(sorted(uncovered) or agents)
         size = rng.randint(5, 7) if large else rng.randint(2, 6)
-        members = _random_connected_set(graph, start, size, rng) if is_undirected else agents
-        has_relay = is_undirected and not large and rng.random() < 0.25
+        members = _random_connected_set(graph, start, size, rng)
+        has_relay = not large and rng.random() < 0.25
         relays = _choose_relay(graph, members) if has_relay else []
         users = [i for i in members if i not in relays]
         links[f"l{len(links):02d}"] = {
@@ -177,9 +155,6 @@ def _public_good_pairs(graph: nx.DiGraph, links: Mapping[str, ResolvedLink]) -> 
     ]
 
 
-SAMPLERS = {name: partial(sample_network_problem, name) for name in ("unicast", "multicast", "linear")}
-
-
 def _random_connected_set(graph: nx.DiGraph, start: str, size: int, rng: random.Random) -> list[str]:
     """Return a random connected set of up to ``size`` agents that contains ``start``."""
     members, border = [start], sorted(graph.successors(start))
@@ -200,7 +175,7 @@ def find_violated_guarantees(
     records: MeasurementRounds,
 ) -> Iterator[str]:
     """Yield a message for each guarantee that a simulated run violates. Agents must agree on shared values,
-    respect capacities in every round, balance their taxes, and be as accurate as they claim.
+    respect capacities in every round, and stop only with a proof or at their limit.
     """
     rules = network_rules(next(iter(parts.values())))
     contracts = {
@@ -211,14 +186,9 @@ def find_violated_guarantees(
     for field in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):
         if any(getattr(result, field) != getattr(first, field) for result in results.values()):
             yield f"the agents disagree on {field}"
-    amounts = {i: result.allocation for i, result in results.items()}
     yield from _find_overloaded_rounds(contracts, records)
-    if (overload := outcome_measures.worst_overload(contracts, amounts)) > 0.0:
-        yield f"the result exceeds a capacity by {overload:.3g}"
-    yield from find_tax_sum_errors([result.tax for result in results.values()])
-    yield from _find_tax_imbalance(rules, results)
-    if len(parts) <= 31:  # for more agents, computing the optimum would take too long
-        yield from _find_false_claims_of_accuracy(rules, contracts, amounts, first)
+    if not first.satisfied and first.steps != rules["stopping"].get("max_rounds"):
+        yield f"stopped without a proof after {first.steps} steps"
 
 
 def _find_overloaded_rounds(contracts: Contracts, records: MeasurementRounds) -> Iterator[str]:
@@ -233,49 +203,15 @@ def _find_overloaded_rounds(contracts: Contracts, records: MeasurementRounds) ->
                     yield f"round {k}: {quantity} exceeds a capacity by {overload:.3g}"
 
 
-def _find_false_claims_of_accuracy(
-    rules: NetworkRules, contracts: Contracts, amounts: Mapping[AgentId, float], claimed: NetworkAgentResult
-) -> Iterator[str]:
-    """Yield a message if the outcome is further from the optimum than an agent's result claims."""
-    optimum = solve_optimum(contracts)
-    welfare_loss = optimum.welfare - math.fsum(
-        contract.valuation.value(amounts[i]) for i, contract in contracts.items()
-    )
-    if welfare_loss > claimed.gap + 1e-11 * abs(optimum.welfare):
-        yield f"welfare {welfare_loss:.3g} below the optimum, but the proved bound is {claimed.gap:.3g}"
-    if claimed.satisfied:
-        largest = max(optimum.allocation.values())
-        error = max(abs(x - optimum.allocation[i]) for i, x in amounts.items()) / largest
-        if error > (tolerance := rules["stopping"]["tolerance"]):
-            yield f"an accuracy of {tolerance:g} was proved, but the error is {error:.3g}"
-    elif claimed.steps != rules["stopping"]["max_rounds"]:
-        yield f"stopped without a proof after {claimed.steps} steps"
-
-
-def _find_tax_imbalance(rules: NetworkRules, results: Mapping[AgentId, NetworkAgentResult]) -> Iterator[str]:
-    """Yield an error message if the run's settings require taxes to sum to zero and they do not.
-
-    This must hold even before convergence, because all members of a link quote the same price.
-    """
-    if rules["balance"] == "weak":
-        return
-    if rules["balance"] == "equilibrium" and not results[min(results)].satisfied:
-        return  # Skip the check: before convergence, penalties for unused capacity are not refunded.
-    if rules["dynamics"]["rule"] == "strategic":
-        return  # skip the check, because strategic agents propose different prices for the same link
-    shares = {i: AllocationAndTax(result.allocation, result.tax) for i, result in results.items()}
-    imbalance = outcome_measures.relative_budget_imbalance(
-        shares, {i: result.price for i, result in results.items()}
-    )
-    if imbalance > outcome_measures.BALANCE_TOLERANCE:
-        yield (
-            f"taxes add up to {outcome_measures.tax_sums(shares)[0]:.3g}, "
-            f"a relative imbalance of {imbalance:.3g}"
-        )
-
-
 def workloads_for(name: str) -> Mapping[str, Workload]:
     """Return the random test problem (workload) that ``vicinal simulate`` runs for this mechanism. There is
     only one, and it uses synchronous rounds.
     """
-    return {"rounds": Workload(SAMPLERS[name], find_violated_guarantees, directed=True)}
+    workload = Workload(
+        partial(sample_network_scenario, name),
+        find_violated_guarantees,
+        graph=lambda graph: graph.to_undirected().to_directed(),  # quotes go both ways
+        directed=True,
+        unconverged_checks=("reported-results", "feasibility", "proved gap"),
+    )
+    return {"rounds": workload}

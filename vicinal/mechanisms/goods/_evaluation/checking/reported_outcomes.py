@@ -10,8 +10,7 @@ import numpy as np
 
 from vicinal._base.spelling import format_count
 from vicinal.errors import UserError
-from vicinal.interface.checks import Check, measured
-from vicinal.mechanisms._result_fields import REPORTED_RESULTS_CHECK
+from vicinal.interface.checks import REPORTED_RESULTS_CHECK, Check, measured
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
 from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.schema import goods_results
