@@ -12,7 +12,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._functions.function_agent import run_agent
-from vicinal._functions.loop_agent import OUTSIDE_SETTLING, Island, LoopAgent
+from vicinal._functions.loop_agent import NO_VALIDATORS, OUTSIDE_SETTLING, Island, LoopAgent
 from vicinal._functions.loop_world import READING, ActingAgent, LoopWorld
 from vicinal._functions.world import InspectedSay, run_in_world
 from vicinal.node.protocol._contract import format_round
@@ -95,8 +95,8 @@ class _LoopMembers(BlockMembers):
         next_says = {}
         running = self._island.running
         for i in self._says:
-            if (validators := running[i].validators) is not None:
-                running[i].validate_mail(validators)
+            if (validators := running[i].validators) != NO_VALIDATORS:
+                running[i].validate_mail(*validators)
             try:
                 next_says[i] = protocols[i].send(None)
             except StopIteration as stop:

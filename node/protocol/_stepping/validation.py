@@ -49,22 +49,30 @@ def describe_rejection(
     Raises:
         AgentError: if the validator raises.
     """
-    accepts, cause = say.accepts_told if direct else say.accepts, None
+    accepts = say.accepts_told if direct else say.accepts
+    answer: object
     try:
         if accepts is None or (answer := accepts(body, sender)):
             return None
-        if isinstance(answer, Rejection):
-            return str(answer)
-    except AgentError:
-        raise  # it already names an agent
     except Exception as error:
-        cause = error
-    validator = f"{format_round(receiver, round_, say.kind)}: {'accepts_told' if direct else 'accepts'}"
-    if is_settling(say.kind) and not direct and isinstance(body, tuple) and body:
+        answer = error
+    return word_rejection(answer, say.kind, receiver, round_, sender, body, direct=direct)
+
+
+def word_rejection(
+    answer: object, kind: str, receiver: AgentId, round_: int, sender: AgentId, body: object, *, direct: bool
+) -> str:
+    """Do as ``describe_rejection``, given the validator's false answer or its exception."""
+    if isinstance(answer, Rejection):
+        return str(answer)
+    if isinstance(answer, AgentError):
+        raise answer  # it already names an agent
+    validator = f"{format_round(receiver, round_, kind)}: {'accepts_told' if direct else 'accepts'}"
+    if is_settling(kind) and not direct and isinstance(body, tuple) and body:
         body = body[0]
     message = f"the message {format_body(body)} from {sender}"
-    if cause is not None:
-        raise AgentError(f"{validator} raised {type(cause).__name__}: {cause}, on {message}") from cause
+    if isinstance(answer, Exception):
+        raise AgentError(f"{validator} raised {type(answer).__name__}: {answer}, on {message}") from answer
     return f"{validator} rejected {message}"
 
 
