@@ -474,6 +474,12 @@ def test_demands_of_a_file_are_flows(tmp_path):
         network(tmp_path, "g.txt", content, more="demands = 5")
 
 
+def test_equal_demands_keep_their_names_and_the_order_of_the_file(tmp_path):
+    demands = "".join(f"  {name} ( a c ) 1 2.00 UNLIMITED\n" for name in ("uk1.uk", "de1.de", "at1.at"))
+    content = SNDLIB.replace("  D1 ( a c ) 1 2.00 UNLIMITED\n", demands)
+    assert set(network(tmp_path, "g.txt", content, more="demands = 2").nodes.values()) == {"uk1.uk", "de1.de"}
+
+
 def test_links_of_nodes_that_look_alike_stay_apart(tmp_path):
     content = '"a b","a.b",1\n"a.b","a b!",2\n'
     scenario = network(tmp_path, "g.csv", content, [("a b", "a b!")] * 3)

@@ -79,6 +79,7 @@ def rewritten(scenario, gone, path):
             del environment["groups"][name]
     for i in gone:
         environment["valuations"]["agents"].pop(i)
+        environment.get("flows", {}).pop(i, None)
     topology["nodes"] = [i for i in topology["nodes"] if i not in gone]
     for i in gone:
         topology.get("labels", {}).pop(i, None)

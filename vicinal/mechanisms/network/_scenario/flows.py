@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
 def flows_from_traffic_demands(
     section: BackboneSection, graph: nx.Graph
-) -> tuple[dict[str, FlowSection], dict[str, float]]:
-    """Create a flow for each of the largest traffic demands in the backbone file. Return the flows, and
-    each flow's traffic volume divided by the mean volume of these flows.
+) -> tuple[dict[str, FlowSection], dict[str, float], dict[str, str]]:
+    """Create a flow for each of the largest traffic demands in the backbone file. Return the flows, each
+    flow's traffic volume divided by the mean volume of these flows, and each flow's name in the file.
 
     Raises:
         Invalid: if the file has fewer demands than requested.
@@ -40,7 +40,8 @@ def flows_from_traffic_demands(
         for name in largest
     }
     mean = math.fsum(demands[name].value for name in largest) / max(1, len(largest))
-    return flows, {ids[name]: demands[name].value / mean for name in largest}
+    volumes = {ids[name]: demands[name].value / mean for name in largest}
+    return flows, volumes, {agent: name for name, agent in ids.items()}
 
 
 def route_flows(

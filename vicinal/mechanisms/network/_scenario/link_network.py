@@ -51,6 +51,7 @@ class LinkNetwork:
         notes: remarks on items that were merged or dropped when the backbone file was read.
         demands: for agents created from that file's traffic demands, their volume relative to the mean.
         routes: each flow's way through the backbone.
+        names: for agents created from traffic demands, their names in the file.
     """
 
     links: dict[str, ResolvedLink]
@@ -59,6 +60,7 @@ class LinkNetwork:
     notes: tuple[str, ...] = ()
     demands: dict[str, float] = field(default_factory=dict)
     routes: dict[str, FlowRoute] = field(default_factory=dict)
+    names: dict[str, str] = field(default_factory=dict)
 
 
 def resolve_link_network(
@@ -86,10 +88,11 @@ def resolve_link_network(
     notes: tuple[str, ...] = ()
     demands: dict[str, float] = {}
     routes: dict[str, FlowRoute] = {}
+    names: dict[str, str] = {}
     if environment.backbone is not None:
         graph = build_backbone(environment.backbone, folder)
         notes = graph.graph.get("notes", ())
-        flows, demands = flows_from_traffic_demands(environment.backbone, graph)
+        flows, demands, names = flows_from_traffic_demands(environment.backbone, graph)
         flows = dict(sorted((flows | environment.flows).items()))
         paths = route_flows(graph, flows, by_length=environment.backbone.route_by is not None)
         routes = {i: _describe_route(graph, flow, paths[i]) for i, flow in flows.items()}
@@ -108,7 +111,9 @@ def resolve_link_network(
     # In ``linear``, a group exchanges quotes under its name as a link does, and has constraints "name|0", ...
     reserved = {*links, *(name.rpartition("|")[0] for name in links)} if mechanism.variant == "linear" else ()
     groups = dict(zip(choose_distinct_names(groups, reserved), groups.values(), strict=True))
-    return LinkNetwork(dict(sorted(links.items())), groups, tuple(sorted(agents)), notes, demands, routes)
+    return LinkNetwork(
+        dict(sorted(links.items())), groups, tuple(sorted(agents)), notes, demands, routes, names
+    )
 
 
 def _describe_route(graph: nx.Graph, flow: FlowSection, path: Sequence[str]) -> FlowRoute:
