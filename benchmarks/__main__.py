@@ -18,6 +18,7 @@ PARTS = {
     "long": "long_runs",
     "textbook": "textbook",
     "experiments": "experiments",
+    "churn": "churn",
     "own": "own_protocol",
     "trace": "trace_cost",
     "world": "worlds",

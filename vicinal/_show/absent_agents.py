@@ -1,6 +1,6 @@
 """Who is absent under ``links.churn``, in the rounds as figures and the page number them."""
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.interface._run_data.record import Integers
+    from vicinal.node.protocol._rules.world import StepLengths
     from vicinal.topologies import LoadedScenario
 
 
@@ -47,8 +48,10 @@ def find_absent_agents(loaded: LoadedScenario, directory: Path | None) -> Absent
     if loaded.spec.mechanism.name != "protocol":
         return None
     churn = find_churn(loaded.rules.get("links"), loaded.spec.seed)
-    if churn is None or not loaded._worlds:
-        return churn and AbsentAgents(churn)
+    if churn is None:
+        return None
+    if not loaded._worlds:
+        return AbsentAgents(churn)
     if directory is None or not (directory / REPORTS_FILE).is_file():
         return None
     for report in read_all_final_reports(directory, loaded.agents, some=True).values():
@@ -57,7 +60,7 @@ def find_absent_agents(loaded: LoadedScenario, directory: Path | None) -> Absent
     return None
 
 
-def _list_acting_rounds(step_lengths: Any) -> list[int]:
+def _list_acting_rounds(step_lengths: StepLengths) -> list[int]:
     """Return the round of the first readings, and those of each step's actions and readings."""
     rounds = [0]
     for length, count in step_lengths:
