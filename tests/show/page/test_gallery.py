@@ -177,3 +177,61 @@ def test_an_open_list_follows_its_runs_and_explains_its_order_and_its_limit(fold
     shutil.rmtree(folder / "old")
     page.wait_for_selector("body[data-compared='6']")
     assert read_row(eyes, "old").count() == 0
+
+
+def halve(config):
+    error = 1.0
+    for _ in range(8):
+        yield vicinal.Say(record={"estimate": error})
+        error = error / 2 if error > config.rules["exact_below"] else 0.0
+    return error
+
+
+# Let the page keep the last point of each curve that it draws.
+READ_CURVES = """async () => {
+  const { default: uPlot } = await import("/static/vendor/uPlot.js");
+  const { join } = uPlot;
+  uPlot.join = (tables) => ((window.ends = tables.map(([, values]) => values.at(-1))), join(tables));
+}"""
+
+
+@pytest.mark.browser
+@pytest.mark.extended("drives a browser")
+def test_an_exact_run_ends_lowest_and_the_list_keeps_its_ticks(folder, served, eyes) -> None:
+    for name, bound in (("exact", 0.3), ("slow", 0.0)):
+        vicinal.run(
+            [(0, 1)], halve, rules={"exact_below": bound}, expected=0, lockstep=True, out=folder / name
+        )
+    page = eyes.page
+    eyes.open(served(folder, "--list"))
+    page.evaluate(READ_CURVES)
+    for count, name in enumerate(("exact", "slow"), 1):
+        read_row(eyes, name).locator("input").click()
+        page.wait_for_selector(f"body[data-compared='{count}']")
+    exact, slow = page.evaluate("window.ends")
+    assert 0 < exact < slow == 2**-8
+    read_row(eyes, "other").get_by_role("link").click()
+    page.wait_for_selector("#problem:has-text('format 99')")
+    assert page.is_visible("#home")
+    page.go_back()
+    page.wait_for_selector("body[data-ready][data-compared='2']")
+    for order in ("ascending", "descending"):
+        page.click("#runs th:text('rounds')")
+        assert page.get_attribute("#runs th:text('rounds')", "aria-sort") == order
+        assert page.locator("#runs tbody td:nth-child(6)").all_inner_texts()[-3:] == ["–"] * 3
+    page.fill("#find", "failed")
+    assert {"broken", "failed"} <= set(page.locator("#runs a").all_inner_texts()) - {"kept"}
+
+
+@pytest.mark.browser
+@pytest.mark.extended("drives a browser")
+def test_the_curve_of_a_live_run_is_fetched_again(folder, served, eyes) -> None:
+    mark_run_live(folder / "cut")
+    page = eyes.page
+    eyes.open(served(folder, "--list"))
+    page.evaluate(READ_CURVES)
+    read_row(eyes, "cut").locator("input").click()
+    page.wait_for_selector("body[data-compared='1']")
+    longer = {"of": "error", "rounds": [0, 1], "values": [1, 0.125]}
+    page.route("**/distance?*", lambda route: route.fulfill(json=longer))
+    eyes.until("window.ends[0] === 0.125")

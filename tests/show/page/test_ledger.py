@@ -2,6 +2,7 @@
 
 import time
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import pytest
 
@@ -10,6 +11,8 @@ from tests.standing.service.test_settle import delete_debts, write_ledgers
 from vicinal import Decision
 from vicinal._cli.entry_point import main
 from vicinal._standing.member.ledger import Ledger
+from vicinal._standing.service.comparison import LedgerComparison, MemberBill
+from vicinal._standing.service.comparison_text import describe_total
 from vicinal._standing.service.ledger_view import LedgerView
 from vicinal.errors import UserError
 
@@ -86,9 +89,66 @@ def test_the_browser_shows_new_decisions_without_reloading(ledger, served, eyes)
         ledger.write(decide(number))
     eyes.until("document.querySelector('#numbers b').textContent === '2'")
     eyes.until("document.querySelector('#now h2').textContent.startsWith('Now')")
-    assert eyes.page.inner_text("#now h2") == "Now: limit 7, price 0.25, confirmed by 2 members"
+    assert (
+        eyes.page.inner_text("#now h2")
+        == f"Now: limit 7 kW, price {0.25 / 24:.6g} per kWh, confirmed by 2 members"
+    )
     rows = [row.split("\t")[1:] for row in eyes.page.locator("#decisions tbody tr").all_inner_texts()]
     assert [row[:2] for row in rows] == [["3", "confirmed"], ["1", "offline"], ["1", "confirmed"]]
     assert rows[-1][-1] == "<b>car</b>"
     assert eyes.page.locator("#charts canvas").count() == 3
     assert eyes.complaints == []
+
+
+def read_decisions(page):
+    return [row.split("\t") for row in page.locator("#decisions tbody tr").all_inner_texts()]
+
+
+@pytest.mark.extended("drives a browser")
+@pytest.mark.browser
+def test_a_reload_keeps_the_member(tmp_path, served, eyes):
+    write_ledgers(tmp_path)
+    eyes.open(served(tmp_path))
+    eyes.page.select_option("#member", "b")
+    eyes.page.wait_for_selector("#title:has-text('b in')")
+    eyes.open(eyes.page.url)
+    assert eyes.page.inner_text("#title").startswith("b in")
+    assert eyes.page.url.endswith("/?member=b")
+
+
+@pytest.mark.extended("drives a browser")
+@pytest.mark.browser
+def test_a_ledger_can_be_read_through_with_units_and_distinct_times(tmp_path, served, eyes):
+    (tmp_path / "a").mkdir()
+    config = replace(CONFIG, interval=900.0)
+    last = int(datetime(2026, 10, 25, 12, tzinfo=UTC).timestamp()) // 900  # the clocks go back that night
+    numbers = [last - age for age in range(332) if not 295 <= age < 305]  # offline across two pages
+    with Ledger.open(tmp_path / "a" / "ledger.sqlite", config, "a") as ledger:
+        for number in numbers:
+            ledger.write(decide(number, start=number * 900.0, payment=-(1.0 + last - number)))
+    page = eyes.page
+    page.context.new_cdp_session(page).send("Emulation.setTimezoneOverride", {"timezoneId": "Europe/Berlin"})
+    eyes.open(served(tmp_path / "a"))
+    rows = read_decisions(page)
+    page.click("#earlier")
+    page.wait_for_selector("#earlier:disabled")
+    rows += read_decisions(page)
+    assert sum(int(row[1]) for row in rows) == 332
+    assert [float(row[6]) for row in rows if row[6]] == [number - last - 1 for number in numbers]
+    assert len({row[0] for row in rows}) == len(rows)
+    assert [row[0][11:] for row in rows if row[0].startswith("2026-10-25 02:00")] == [
+        "02:00:00 GMT+1",
+        "02:00:00 GMT+2",
+    ]
+    header = page.locator("#decisions th").all_inner_texts()
+    assert (rows[0][header.index("limit (kW)")], rows[0][header.index("price per kWh")]) == ("7", "1")
+    assert "A negative payment is received" in page.inner_text("#units")
+
+
+def test_bills_that_cancel_sum_to_zero_despite_rounding():
+    def describe(*dues):
+        bills = {str(k): MemberBill(due=due) for k, due in enumerate(dues)}
+        return describe_total(LedgerComparison(bills=bills))
+
+    assert describe(0.1, 0.2, -0.3) == "The bills sum to 0"
+    assert describe(0.1, 0.2, -0.30001) == "The bills sum to -1e-05"

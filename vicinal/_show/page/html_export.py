@@ -24,6 +24,7 @@ SCRIPT_MODULES = (
     "data",
     "requests",
     "next-run",
+    "overflow",
     "states",
     "periods",
     "svg",

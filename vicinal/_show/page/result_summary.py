@@ -13,7 +13,14 @@ from vicinal._results.judge.verdict_summary import summarise_verdict
 from vicinal._show.declared_tables import list_tables_after_outcome
 from vicinal._show.figures.thinning import find_gaps
 from vicinal._show.outcome_summary import summarise_amounts
-from vicinal._show.outcome_text import format_declared_table, format_outcome, list_payment_summary
+from vicinal._show.outcome_text import (
+    OutcomeText,
+    format_declared_table,
+    format_outcome,
+    get_outcome_table,
+    list_payment_summary,
+    sort_names,
+)
 from vicinal._show.result_table import has_world, list_world_rows, result_sections
 from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 from vicinal.node.protocol._rules.world import WORLD_PREFIX
@@ -41,7 +48,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             ``notices`` are the run's others.
     """
     verdict = summarise_verdict(result)
-    table = format_outcome(result, _MAX_ROWS, private=False)
+    table = _write_returned_none(format_outcome(result, _MAX_ROWS, private=False), result)
     legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
     names, lines = list_tables_after_outcome(result), summarise_amounts(result, legend)
     return {
@@ -73,6 +80,20 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             {"title": title, "rows": [asdict(row) for row in rows]} for title, rows in result_sections(result)
         ],
     }
+
+
+def _write_returned_none(table: OutcomeText, result: Result) -> OutcomeText:
+    """Write "None" for each agent that has returned it, which would else look as if it had not returned."""
+    values = result.numbers.get("values")
+    if not isinstance(values, dict) or table.header != ["agent", "value"]:
+        return table
+    returned = set(result.numbers.get("returned", values))
+    agents = sort_names(get_outcome_table(result).rows)
+    rows = [
+        [name, "None" if agent in returned and values.get(agent) is None else text]
+        for agent, (name, text) in zip(agents, table.rows, strict=False)
+    ]
+    return replace(table, rows=rows)
 
 
 def _list_notices(result: Result, details: str) -> list[str]:

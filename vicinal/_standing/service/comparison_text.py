@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from vicinal._standing.service.comparison import LedgerComparison, MemberBill
     from vicinal._standing.service.statement import MeterFinding
 
+# A sum below this part of the bills is lost in the eight digits with which they are printed.
+_ROUNDING = 1e-8
 _FINDING_TITLES = {
     "excess": "an excess of the charger was noticed",
     "doubt": "the metered energy is doubtful",
@@ -51,7 +53,11 @@ def describe_findings(findings: Sequence[MeterFinding], zone: tzinfo | None) -> 
 
 def describe_total(comparison: LedgerComparison) -> str:
     """Return a sentence about the sum of the bills."""
-    total, imbalance = comparison.total, comparison.imbalance
+    turnover = sum(abs(bill.due) for bill in comparison.bills.values())
+    total, imbalance = (
+        amount if abs(amount) > _ROUNDING * turnover else 0.0
+        for amount in (comparison.total, comparison.imbalance)
+    )
     if comparison.unchecked:
         return (
             f"The bills sum to {total:.8g}; {format_count(comparison.unchecked, 'decision')} "

@@ -47,21 +47,25 @@ export function drawBand(agent, segments, scene, sheet) {
 }
 
 /**
- * Return the end of a band: a value that came with the agent's return, a bar, and what it has returned.
+ * Return the end of a band: a value that came with the agent's return, a bar, and what it has returned. An end that
+ * lies before the part in sight stays at the left edge, with the agent's last value.
  * @param {Segment} segment
  * @param {string} fill
  * @param {number} y
  * @param {Sheet} sheet
  */
-function drawEnding({ step, caption, ending, width }, fill, y, { x, band, left, width: right }) {
-  const start = x(step);
+function drawEnding(segment, fill, y, { x, band, left, width: right }) {
+  const { step, ending } = segment;
+  const caption = x(step) < left ? segment.value : segment.caption;
+  const start = Math.max(left, x(step));
   const end = start + measureLabel(caption);
+  const width = measureLabel(caption) + measureLabel(ending);
   const box = { y: y - band / 2, height: band };
   const parts = [shape("rect", { ...box, x: start, width, fill: colour("card") })];
   if (caption) parts.push(shape("rect", { ...box, x: start, width: end - start, fill }));
-  if (caption && start >= left && end <= right) parts.push(label(caption, start + PADDING, y, { class: "value", fill: INK }));
+  if (caption && end <= right) parts.push(label(caption, start + PADDING, y, { class: "value", fill: INK }));
   parts.push(shape("path", { d: `M${end},${box.y}v${band}`, stroke: colour("text"), "stroke-width": 2 }));
-  if (end >= left && start + width <= right) parts.push(label(ending, end + PADDING, y, { class: "ending", fill: colour("text") }));
+  if (start + width <= right) parts.push(label(ending, end + PADDING, y, { class: "ending", fill: colour("text") }));
   return parts;
 }
 

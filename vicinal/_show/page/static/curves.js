@@ -190,7 +190,7 @@ export class Above extends Chart {
   // Draw the line of the tolerance, and that on which a log axis shows the final zeros.
   levels(plot) {
     if (this.names.includes("error")) level(plot, this.run.tolerance, "aim", [6, 4]);
-    level(plot, this.floor, "dim", [], "exactly 0");
+    drawFloor(plot);
   }
 
   update(begin) {
@@ -208,15 +208,24 @@ export class Above extends Chart {
       this.names.forEach((name, k) => (this.columns[k + 1][at] = known(data.largest(name, frame))));
     }
     const [x, ...lines] = this.columns;
-    const endsAtZero = this.log && lines.some((line) => line.findLast((value) => value !== null) === 0);
-    this.floor = endsAtZero ? Math.min(1, ...lines.flat().filter(positive)) / 10 : null;
-    this.plot.floor = this.floor; // a tick beside that line would seem to be its value
-    this.plot.setData([x, ...(this.log ? lines.map((line) => liftFinalZeros(line, this.floor)) : lines)]);
+    this.plot.floor = this.log ? findFloor(lines) : null;
+    this.plot.setData([x, ...(this.log ? lines.map((line) => liftFinalZeros(line, this.plot.floor)) : lines)]);
   }
 }
 
+// Return the height at which a log axis shows final zeros, below all other values, or null if no line ends at 0.
+// A plot keeps it as `floor`, and has no tick there, which would seem to be its value.
+export function findFloor(lines) {
+  const endsAtZero = lines.some((line) => line.findLast((value) => value !== null) === 0);
+  return endsAtZero ? Math.min(1, ...lines.flat().filter(positive)) / 10 : null;
+}
+
+export function drawFloor(plot) {
+  level(plot, plot.floor, "dim", [], "exactly 0");
+}
+
 // Return a line for a log axis, with its final zeros at `floor`. Other zeros are gaps, or it would be a comb.
-function liftFinalZeros(line, floor) {
+export function liftFinalZeros(line, floor) {
   const last = line.findLastIndex(positive);
   return line.map((value, k) => (value === 0 && k > last ? floor : positive(value)));
 }

@@ -128,6 +128,11 @@ export class Data {
     return Math.min((frame + 1) * this.stride - 1 - this.lead, Math.max(this.round, 0));
   }
 
+  // Return the round in which the agents recorded a frame's values. They are the outcome of the round before.
+  roundShownIn(frame) {
+    return this.roundOf(frame) + 1;
+  }
+
   // Return a frame's position on the x axis: its round, or its seconds for async agents.
   positionOf(frame) {
     return this.roundOf(frame) * (this.tick ?? 1);

@@ -27,10 +27,10 @@ export class Details {
   }
 
   // `chosen`: {agent}, {edge: [i, j]} or {link}, or null.
-  show({ chosen, frame, states, network }) {
+  show({ chosen, frame, isResult, states, network }) {
     this.box.hidden = chosen === null;
     if (chosen === null) return;
-    Object.assign(this, { frame, states });
+    Object.assign(this, { frame, isResult, states });
     const parts = chosen.agent !== undefined ? this.agent(chosen.agent, network)
       : chosen.edge !== undefined ? this.edge(...chosen.edge) : this.link(chosen.link, network);
     this.box.querySelector("h2").textContent = parts.title;
@@ -41,9 +41,9 @@ export class Details {
   get when() {
     const { data, frame, run } = this;
     if (run.tick) return `At ${data.positionOf(frame).toFixed(2)} s`;
-    const last = data.roundOf(frame);
-    if (last < 0) return "At the start";
-    const first = Math.min(last, Math.max(0, frame * data.stride - data.lead));
+    if (this.isResult) return "At the end";
+    const last = data.roundShownIn(frame);
+    const first = Math.min(last, data.roundShownIn(frame - 1) + 1);
     const unit = run.synchrony === "free" ? "tick" : "round";
     return first < last ? `In the ${unit}s ${first} to ${last}` : `In ${unit} ${last}`;
   }

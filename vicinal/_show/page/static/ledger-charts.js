@@ -7,19 +7,25 @@ import { element } from "./verdict.js";
 
 const PALETTE = ["playing", "setup", "rest", "two", "down", "aim", "faint"];
 
+// A ledger has the price of one kW during one interval.
+export function priceOfKilowattHour(ledger, decision, resource) {
+  const price = decision.price[resource];
+  return price === undefined ? null : (price * 3600) / ledger.interval;
+}
+
 // Return the charts of a ledger as {label, lines}. A line has a name, a colour and a value for each decision.
 function listCharts(ledger, resource) {
   if (ledger.resources.length) {
     const confirmed = (value) => (d) => (d.status === "confirmed" ? value(d) : null);
     return [
       {
-        label: "limit",
+        label: "limit (kW)",
         lines: [
           { name: "limit", colour: "playing", value: (d) => d.limit[resource], fill: true },
           { name: "fallback share", colour: "aim", value: (d) => d.fallback[resource], dash: [6, 4] },
         ],
       },
-      { label: "price", lines: [{ colour: "two", value: confirmed((d) => d.price[resource]) }] },
+      { label: "price per kWh", lines: [{ colour: "two", value: confirmed((d) => priceOfKilowattHour(ledger, d, resource)) }] },
       { label: "payment", lines: [{ colour: "rest", value: confirmed((d) => d.payment), fill: true }] },
     ];
   }

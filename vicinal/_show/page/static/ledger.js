@@ -1,18 +1,23 @@
 // A member's ledger: the current decision, totals, charts and a table. The page polls for changes.
 
 import { followTheme, formatCount } from "./data.js";
-import { LedgerCharts, listOutcomes } from "./ledger-charts.js";
+import { LedgerCharts, listOutcomes, priceOfKilowattHour } from "./ledger-charts.js";
+import { markOverflow } from "./overflow.js";
 import { request } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
 const POLL = 1000; // milliseconds
-const MOST_ROWS = 200;
+const HOUR = 3600; // seconds
 const LOOKS = { confirmed: ["✓", "kept"], unconfirmed: ["?", "cut"], fallback: ["!", "cut"] };
 const AMOUNT = new Intl.NumberFormat("en", { maximumSignificantDigits: 6, signDisplay: "negative" });
 
 const amount = (value) => (value === null || value === undefined ? "" : value && Math.abs(value) < 1e-4 ? value.toExponential(2) : AMOUNT.format(value));
-const moment = (time) => new Date(time * 1000).toLocaleString("sv"); // Swedish dates have the ISO order
+const offsetAt = (time) => new Date(time * 1000).getTimezoneOffset();
+// Swedish dates have the ISO order. When the clocks go back, an hour comes twice, so it gets its offset.
+const LOCAL_TIME = { year: "numeric", month: "numeric", day: "numeric", hour: "numeric", minute: "numeric", second: "numeric" };
+const [PLAIN_TIME, ZONED_TIME] = [LOCAL_TIME, { ...LOCAL_TIME, timeZoneName: "shortOffset" }].map((parts) => new Intl.DateTimeFormat("sv", parts));
+const moment = (time) => (offsetAt(time - HOUR) < offsetAt(time + HOUR) ? ZONED_TIME : PLAIN_TIME).format(time * 1000);
 const clock = (time) => moment(time).slice(11);
 const money = (value) => `${value < 0 ? "receives" : "owes"} ${amount(Math.abs(value))}`;
 
@@ -137,7 +142,7 @@ class LedgerPage {
     const { resources } = this.ledger;
     const confirmed = decision.status === "confirmed";
     const parts = resources.length
-      ? [`limit ${amount(decision.limit[k])}${resources.length > 1 ? ` of ${resources[k]}` : ""}`, ...(confirmed ? [`price ${amount(decision.price[k])}`] : [])]
+      ? [`limit ${amount(decision.limit[k])} kW${resources.length > 1 ? ` of ${resources[k]}` : ""}`, ...(confirmed ? [`price ${amount(priceOfKilowattHour(this.ledger, decision, k))} per kWh`] : [])]
       : Object.entries(decision.outcome).slice(0, 4).map(([name, value]) => `${name} ${amount(value)}`);
     return [...parts, confirmed ? `confirmed by ${formatCount(decision.members, "member")}` : decision.status].join(", ");
   }
@@ -146,31 +151,46 @@ class LedgerPage {
     const { ledger } = this;
     const k = $("resource").selectedIndex;
     const columns = ledger.resources.length
-      ? [...["share", "limit", "price"].map((name) => [name, (d) => d[name][k]]), ["payment", (d) => (d.status === "fallback" ? null : d.payment)]]
+      ? [
+        ...["share", "limit"].map((name) => [`${name} (kW)`, (d) => d[name][k]]),
+        ["price per kWh", (d) => priceOfKilowattHour(ledger, d, k)],
+        ["payment", (d) => (d.status === "fallback" ? null : d.payment)],
+      ]
       : listOutcomes(ledger).map((name) => [name, (d) => d.outcome[name]]);
     const rows = [];
+    let next = Math.max(ledger.oldest ?? Infinity, ledger.last - Number($("intervals").value) + 1); // the first interval without a row
+    const addOffline = (end) => {
+      if (next < end) rows.push({ number: next, count: end - next, cells: ["offline", ...columns.map(() => ""), "", "the agent recorded nothing"] });
+    };
     for (const d of ledger.decisions) {
       const note = [d.tag, d.reason, d.late && "confirmed late"].filter(Boolean).join("; ");
       const cells = [d.status, ...columns.map(([, value]) => amount(value(d))), String(d.members || ""), note];
+      addOffline(d.number);
       const last = rows.at(-1);
-      const next = last === undefined ? d.number : last.number + last.count;
-      if (next < d.number) rows.push({ number: next, count: d.number - next, cells: ["offline", ...columns.map(() => ""), "", "the agent recorded nothing"] });
-      if (next === d.number && $("changes").checked && JSON.stringify(last?.cells) === JSON.stringify(cells)) last.count += 1;
+      if ($("changes").checked && JSON.stringify(last?.cells) === JSON.stringify(cells)) last.count += 1;
       else rows.push({ number: d.number, count: 1, cells });
+      next = d.number + 1;
     }
+    addOffline(ledger.last + 1);
     const line = (tag, cells) => {
       const row = element("tr");
       row.append(...cells.map((text, j) => Object.assign(element(tag, text), { className: j === 0 || j === 2 ? "text" : j === cells.length - 1 ? "text note" : "" })));
       return row;
     };
     $("decisions").tHead.replaceChildren(line("th", ["from", "intervals", "status", ...columns.map(([name]) => (name === "payment" ? "payment per interval" : name)), "members", "note"]));
-    $("decisions").tBodies[0].replaceChildren(...rows.slice(-MOST_ROWS).reverse().map(({ number, count, cells }) => {
+    $("decisions").tBodies[0].replaceChildren(...rows.reverse().map(({ number, count, cells }) => {
       const row = line("td", [moment(number * ledger.interval), String(count), ...cells]);
       row.cells[2].classList.add(cells[0] === "confirmed" ? "good" : "bad");
       return row;
     }));
-    $("omitted").textContent = rows.length > MOST_ROWS ? `the newest ${MOST_ROWS} of ${rows.length} rows; vicinal ledger --csv exports all` : "";
+    $("units").textContent = explainUnits(ledger, columns.some(([name]) => name === "payment"));
   }
+}
+
+function explainUnits({ resources, interval }, hasPayments) {
+  const payments = `A negative payment is received${resources.length > 1 ? ", and each payment covers all resources" : ""}.`;
+  const prices = `The ledger itself has the price of one kW during one interval of ${interval} s. For a resource other than power, read kW as its unit.`;
+  return [hasPayments && payments, resources.length && prices].filter(Boolean).join(" ");
 }
 
 // Fill a menu, and hide it unless there is a choice. An unchanged menu is left alone, because it may be open.
@@ -182,6 +202,7 @@ function offer(menu, names, chosen) {
   menu.parentElement.hidden = names.length < 2;
 }
 
+markOverflow();
 const page = new LedgerPage();
 await page.load();
 document.body.dataset.ready = "1";

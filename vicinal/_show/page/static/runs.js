@@ -1,8 +1,9 @@
 // The list of runs in a folder, with a convergence chart of the selected runs.
 
 import uPlot from "./vendor/uPlot.js";
-import { axes, decades } from "./curves.js";
+import { axes, decades, drawFloor, findFloor, liftFinalZeros } from "./curves.js";
 import { number } from "./data.js";
+import { markOverflow } from "./overflow.js";
 import { linkToPage, request } from "./requests.js";
 import { element } from "./verdict.js";
 
@@ -24,8 +25,8 @@ const COLUMNS = [
 class Runs {
   constructor() {
     Object.assign(this, { runs: [], sort: null, ticked: new Map(), listProblem: "" });
+    this.remembered = new URLSearchParams(location.search).getAll("compare");
     const head = $("runs").tHead.insertRow();
-    head.append(element("th"));
     COLUMNS.forEach(([title, value], k) => {
       const cell = element("th", title);
       cell.tabIndex = 0;
@@ -48,6 +49,7 @@ class Runs {
     if (problem !== this.listProblem) showProblem(problem);
     this.listProblem = problem;
     if (data && (this.folder === undefined || JSON.stringify(data.runs) !== JSON.stringify(this.runs))) await this.take(data);
+    else if (data) await this.extendLiveCurves();
     setTimeout(() => this.follow(), POLL);
   }
 
@@ -59,18 +61,30 @@ class Runs {
       if (run?.run !== before.get(name)?.run) this.ticked.delete(name);
       else if (run?.state !== before.get(name)?.state) await this.loadCurve(name);
     }
+    for (const name of this.remembered.splice(0)) {
+      if (runs.some((run) => run.name === name)) await this.loadCurve(name);
+    }
     this.draw();
     this.compare();
+  }
+
+  async extendLiveCurves() {
+    const growing = this.runs.filter(({ name, state }) => state === "live" && this.ticked.has(name));
+    for (const { name } of growing) {
+      const { data } = await request(`/runs/${encodeURIComponent(name)}/distance`);
+      if (data && this.ticked.has(name)) this.ticked.set(name, data);
+    }
+    if (growing.length) this.compare();
   }
 
   draw() {
     const order = this.sort === null ? "the newest first" : `sorted by ${COLUMNS[this.sort.k][0]}`;
     $("facts").textContent = `${this.runs.length} in ${this.folder}, ${order}`;
     const wanted = $("find").value.trim().toLowerCase();
-    const rows = this.runs.filter((run) => [run.name, run.scenario, run.mechanism, run.text].join(" ").toLowerCase().includes(wanted));
-    if (this.sort !== null) rows.sort((a, b) => (this.sort.down ? -1 : 1) * compare(this.sort.value(a), this.sort.value(b)));
+    const rows = this.runs.filter((run) => [run.name, run.scenario, run.mechanism, STATES[run.state], run.text].join(" ").toLowerCase().includes(wanted));
+    if (this.sort !== null) rows.sort((a, b) => compare(this.sort.value(a), this.sort.value(b), this.sort.down));
     [...$("runs").tHead.rows[0].cells].forEach((cell, k) => {
-      cell.ariaSort = this.sort?.k === k - 1 ? (this.sort.down ? "descending" : "ascending") : null;
+      cell.ariaSort = this.sort?.k === k ? (this.sort.down ? "descending" : "ascending") : null;
     });
     $("runs").tBodies[0].replaceChildren(...rows.map((run) => this.row(run)));
   }
@@ -80,13 +94,11 @@ class Runs {
     const tick = element("input");
     Object.assign(tick, { type: "checkbox", checked: this.ticked.has(run.name), ariaLabel: `compare ${run.name}` });
     tick.addEventListener("change", () => this.tick(run, tick));
-    const first = element("td");
-    first.append(tick);
     const link = element("a", run.name);
     linkToPage(link, `/runs/${encodeURIComponent(run.name)}/`);
     const name = element("td");
     name.className = "text";
-    name.append(link);
+    name.append(tick, " ", link);
     const state = element("td", STATES[run.state]);
     state.className = `text ${{ kept: "good", partial: "", unchecked: "", live: "" }[run.state] ?? "bad"}`;
     state.title = run.text;
@@ -95,7 +107,7 @@ class Runs {
     const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", count === undefined ? "–" : count.toLocaleString("en")));
     if (run.mechanism === "protocol") counts[2].title = "including empty messages";
     row.append(
-      first, name, state, ...[run.scenario, run.mechanism].map((text) => Object.assign(element("td", text ?? ""), { className: "text" })),
+      name, state, ...[run.scenario, run.mechanism].map((text) => Object.assign(element("td", text ?? ""), { className: "text" })),
       ...counts, element("td", number(run.welfare, 6)), element("td", number(run.allocation_error ?? run.error, 2)), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
     );
     return row;
@@ -120,6 +132,11 @@ class Runs {
     this.plot?.destroy();
     this.plot = undefined;
     const chosen = [...this.ticked];
+    // The address keeps the ticks, for a reload and for the way back from a run.
+    const address = new URL(location.href);
+    address.searchParams.delete("compare");
+    for (const [name] of chosen) address.searchParams.append("compare", name);
+    if (address.href !== location.href) history.replaceState(null, "", address);
     document.body.dataset.compared = String(chosen.length);
     $("hint").hidden = chosen.length > 0;
     $("plot").hidden = chosen.length === 0;
@@ -131,13 +148,15 @@ class Runs {
       return made;
     }));
     if (!chosen.length) return;
-    const tables = chosen.map(([, { rounds, values }]) => [rounds, values.map((value) => (value > 0 ? value : null))]);
+    const floor = findFloor(chosen.map(([, { values }]) => values));
+    const tables = chosen.map(([, { rounds, values }]) => [rounds, liftFinalZeros(values, floor)]);
     this.plot = new uPlot(
       {
         width: Math.max(60, $("plot").clientWidth), height: 300, padding: [8, 8, 0, 0], legend: { show: false },
         cursor: { points: { show: false }, drag: { x: true, y: false }, y: false },
         scales: { x: { time: false }, y: { distr: 3, range: (_, low, high) => decades(low, high) } },
         axes: axes(true, "log scale", "round"),
+        hooks: { init: [(plot) => Object.assign(plot, { floor })], draw: [drawFloor] },
         series: [{}, ...chosen.map((_, k) => ({ stroke: LOOKS[k][0], dash: LOOKS[k][1], width: 2, points: { show: false }, spanGaps: true }))],
       },
       uPlot.join(tables),
@@ -150,12 +169,14 @@ function showProblem(text) {
   Object.assign($("problem"), { textContent: text, hidden: !text });
 }
 
-// Compare two cells, treating missing values as the largest.
-function compare(a, b) {
-  if (a === undefined || a === null) return b === undefined || b === null ? 0 : 1;
-  if (b === undefined || b === null) return -1;
-  return typeof a === "string" ? a.localeCompare(String(b), "en", { numeric: true }) : a - b;
+// Compare two cells. Missing values come last in either direction.
+function compare(a, b, isDescending) {
+  const [lacksA, lacksB] = [a, b].map((value) => (value ?? "") === "");
+  if (lacksA || lacksB) return lacksA - lacksB;
+  const order = typeof a === "string" ? a.localeCompare(String(b), "en", { numeric: true }) : a - b;
+  return isDescending ? -order : order;
 }
 
+markOverflow();
 await new Runs().follow();
 document.body.dataset.ready = "1";

@@ -111,10 +111,11 @@ export class Spacing {
     const text = ["unstarted", "unknown"].includes(status) ? null : state.get(name) ?? "";
     const isOld = recordedIn !== undefined && name !== RETURNED;
     const write = (/** @type {string} */ key) => this.shorten(plainText(state.get(key) ?? "", steps.digitsOf(key)));
-    const ending = status === "done" && steps.timed ? `returns ${write(RETURNED)}` : "";
+    const hasRaised = agent === steps.raiser && step >= (steps.failing ?? Infinity);
+    const ending = status === "done" && steps.timed ? `returns ${write(RETURNED)}` : hasRaised ? "fails" : "";
     const value = isOld || text === null || (ending && name === RETURNED) ? "" : write(name);
     const caption = isReturn && value ? `returns ${value}` : value;
-    return { step, name, text, isOld, caption, ending, width: measureLabel(caption) + measureLabel(ending) };
+    return { step, name, text, isOld, value, caption, ending, width: measureLabel(caption) + measureLabel(ending) };
   }
 
   /** @param {Outage} outage */

@@ -295,7 +295,7 @@ export class Steps {
   }
 
   // Add the steps that follow the events, and find the `failing` one.
-  addEnding({ cut, returned, finalStates, failure, failed_at: failedAt, failed_agent: failedAgent }) {
+  addEnding({ cut, returned, finalStates, endStates, failure, failed_at: failedAt, failed_agent: failedAgent }) {
     const hasFailed = Boolean(failure) && this.list.length > 0;
     const failedInTrace = hasFailed && Number.isFinite(failedAt) && !(cut && failedAt > this.list.at(-1).at);
     this.failing = failedInTrace ? this.placeFailure(failedAt, this.index.get(failedAgent)) : null;
@@ -303,6 +303,9 @@ export class Steps {
     else if (returned) this.addReturns(returned);
     else if (finalStates) this.addFinalStates(finalStates);
     if (hasFailed) this.failing ??= this.placeFailure(Infinity, this.index.get(failedAgent));
+    // In rounds, the others may go on for a while after an agent has raised an exception.
+    this.raiser = failedInTrace && !this.timed ? endStates?.indexOf("failed") ?? -1 : -1;
+    if (this.raiser >= 0) this.unchanged = Math.min(this.unchanged, this.failing);
   }
 
   // The run went on after the trace, so the last traced states must not pass for its newest.
@@ -322,7 +325,7 @@ export class Steps {
     }
     const last = this.list[k];
     if (isThen(last) && (agent === undefined || agent === last.agent || at === Infinity)) return k;
-    const place = { at, epoch: 0, agent };
+    const place = { at, epoch: last.epoch, agent };
     if (at < Infinity) this.endFaults(place);
     this.list.push({ ...place, rows: [] });
     return this.last;

@@ -48,6 +48,7 @@ export interface Steps {
   timed: boolean;
   lateAfter: number;
   failing: number | null;
+  raiser: number; // the agent whose exception in a round has ended the run, or -1
   list: Step[];
   messages: Message[];
   outages: Outage[];
@@ -64,8 +65,9 @@ export interface Segment {
   name: string;
   text: string | null;
   isOld: boolean; // the agent has given no record in these rounds
-  caption: string;
-  ending: string; // what an async agent returns here, after which its band has ended
+  value: string; // the text as a label
+  caption: string; // the label to write here, which is empty if an ending repeats the value
+  ending: string; // that the agent fails here, or what an async one returns. Its band then ends
   width: number; // of both texts
 }
 

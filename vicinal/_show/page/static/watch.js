@@ -282,7 +282,7 @@ export class Watch {
       return status === "done" ? status : away.get(i) ?? ending ?? status;
     });
     const { at } = steps.list[k];
-    const followsRound = !steps.timed && !steps.showsSent && at > 0 && at < Infinity;
+    const followsRound = !steps.timed && !steps.showsSent && at > 0 && at < Infinity && k !== steps.failing;
     const exception = agents.some(({ recordedIn, status }) => recordedIn || status === "done") ? " or older" : "";
     this.part("as-of").textContent = followsRound ? `values after round ${at - 1}${exception}` : "";
     Object.assign(this.graph, { states, cuts, absent: steps.listAbsentLinks(k), chosen, sizedBy: "", ...this.describeNodes(agents, states) });
