@@ -142,7 +142,7 @@ def read_page(result):
     data = encode_frames(follower)
     head = json.loads(data[4 : 4 + int.from_bytes(data[:4], "little")])
     nodes = [result.nodes[agent] for agent in follower.scene.agents]
-    framed = [{nodes[k] for k in frame} for frame in head["absent"][head.get("lead", 0) :]]
+    framed = [{nodes[k] for k in frame} for frame in head["absent"][:-1]]  # the last holds the result
     traced = [set() for _ in range(result.rounds)]
     for agent, _, round_, what, *rest in follower.read_trace()["events"]:
         if what == "absent" and rest[1]:

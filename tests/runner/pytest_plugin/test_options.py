@@ -169,4 +169,5 @@ def test_each_failure_gets_a_page_of_its_own(run_pytest, tmp_path):
         "test_story",
     ]
     assert all(str(page) in output and "all_done at " in page.read_text("utf-8") for page in pages)
+    assert '"title": "test_story: ' in pages[-1].read_text("utf-8")
     assert "test_story: no page: " in run_pytest(FAILURES, "-kstory", "--vicinal-pages=test_inner.py")

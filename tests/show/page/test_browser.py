@@ -60,7 +60,7 @@ def test_recorded_run_is_drawn_replayed_and_summarised_without_console_errors(
     page.evaluate(REWIND)
     first = eyes.number("frame")
     assert first < last
-    eyes.until(f"document.querySelector('#numbers b').textContent === '{first}'")
+    eyes.until(f"document.querySelector('#numbers b').textContent === '{first + 1}'")
     eyes.until(
         f"Number(document.querySelector('.table tbody tr td:nth-child(4)').textContent) !== {allocation}"
     )

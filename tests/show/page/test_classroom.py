@@ -79,7 +79,7 @@ def test_each_table_agrees_with_the_trace_in_every_step(every, show, page, eyes)
         page.keyboard.press("ArrowRight")
     returned = {"a": "4", "b": "∞", "c": "None", "d": "None", "e": "-∞"}
     assert read_column(page, TRACE, "(returned)") == returned
-    assert read_column(page, OUTCOME, "value") == returned | {"c": "", "d": ""}
+    assert read_column(page, OUTCOME, "value") == returned | {"c": "None", "d": "None"}
     wait_for_column(eyes, "value", ["4", "∞", "–", "–", "-∞"])
     assert page.inner_text(".summary") == "values: -∞ to ∞, at the 3 of 5 agents with a number"
 

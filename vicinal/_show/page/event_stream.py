@@ -151,12 +151,14 @@ def _find_newest_round(frames: FrameBuffer) -> int:
 
 
 def _list_absent_agents(follower: RunFollower, begin: int, end: int) -> dict[str, object]:
-    """Under churn, return for each of these frames the indices of the agents absent in its last round."""
+    """Under churn, return for each of these frames the indices of the agents absent in its shown round."""
     if follower.absences is None:
         return {}
     frames = follower.frames
-    rounds = np.arange(begin + 1, end + 1) * frames.stride - 1 - frames.lead
-    is_absent = follower.absences.tabulate(frames.agents, rounds.clip(max=_find_newest_round(frames)))
+    rounds = np.arange(begin + 1, end + 1) * frames.stride - frames.lead
+    # A frame holds the outcome of the round before. That of a result has no round after it.
+    newest = _find_newest_round(frames) + (follower.result is None)
+    is_absent = follower.absences.tabulate(frames.agents, rounds.clip(max=newest))
     return {"absent": [np.flatnonzero(column).tolist() for column in is_absent.T]}
 
 

@@ -8,6 +8,7 @@ import { showDiagram } from "./diagram.js";
 import { Graph, gradient } from "./graph.js";
 import { Network } from "./network.js";
 import { offerNextRun } from "./next-run.js";
+import { markOverflow } from "./overflow.js";
 import { Readings } from "./readings.js";
 import { addressOf, belongToRun, linkToPage, request } from "./requests.js";
 import { STATES, hasBrokenOff, listEndStates, listOutages, outagesWithin, statesAt } from "./states.js";
@@ -327,9 +328,9 @@ class Page {
     this.below.mark(at);
     this.world.mark(at);
     if (data.tick) return void ($("where").textContent = `${round.toFixed(2)} s of ${data.positionOf(data.last).toFixed(2)} s`);
-    const total = this.sketch.outcome?.rounds;
-    const where = this.showsResult() ? `result after ${formatCount(total, "round")}` : `round ${count(round)} of ${count(total ?? data.round)}`;
-    $("where").textContent = round < 0 ? "start" : where;
+    const values = round < 0 ? "" : `, with the values after round ${count(round)}`;
+    const result = `result after ${formatCount(this.sketch.outcome?.rounds, "round")}`;
+    $("where").textContent = this.showsResult() ? result : `round ${count(data.roundShownIn(this.frame))}${values}`;
   }
 
   // The last frame of a finished run holds its result.
@@ -430,7 +431,7 @@ class Page {
     if (!trace) return false;
     this.traceVersion = trace.version;
     const failure = state === "broken" ? verdict.details : outcome?.failed;
-    const failedAt = trace.timed ? failure?.match(/ at (\d+\.\d{3}) s: /)?.[1] : undefined;
+    const failedAt = trace.timed ? failure?.match(/ at (\d+\.\d{3}) s: /)?.[1] : outcome?.failed?.match(/^(?:agent .*?|the world), round (\d+)/)?.[1];
     const endStates = listEndStates(sketch, this.run.nodes ?? this.run.ids);
     const finalStates = live || endStates ? null : this.data.listFinalStates();
     this.watch.load({ failure, failed_at: Number(failedAt ?? Infinity), ...trace, finalStates, endStates }, live);
@@ -447,7 +448,7 @@ class Page {
     this.dirty = Infinity;
     this.table.show(this.frame, this.states, this.chosen?.agent ?? -1);
     this.showNetwork();
-    this.details.show({ chosen: this.detailed, frame: this.frame, states: this.states, network: this.network });
+    this.details.show({ chosen: this.detailed, frame: this.frame, isResult: this.showsResult(), states: this.states, network: this.network });
     this.legend();
     this.numbers();
     this.marks();
@@ -463,6 +464,7 @@ class Page {
     const prices = new Map(run.network.links.map(({ name }) => [name, posted[run.ids.indexOf(name)]]));
     this.network.show({
       round: data.roundOf(this.frame),
+      sketch: this.sketch,
       chosen: this.chosen?.link,
       agent,
       route: new Set(run.network.links.filter(used).map(({ name }) => name)),
@@ -534,7 +536,7 @@ class Page {
   numbers() {
     const { data, sketch } = this;
     const outcome = sketch.outcome ?? {};
-    const shown = [this.showsResult() ? ["rounds", count(outcome.rounds)] : ["round", data.roundOf(this.frame) < 0 ? "start" : count(data.roundOf(this.frame))]];
+    const shown = [this.showsResult() ? ["rounds", count(outcome.rounds)] : ["round", count(data.roundShownIn(this.frame))]];
     if (data.tick) shown[0] = ["seconds", number(data.positionOf(this.frame), 4)];
     if (!data.used) shown.pop();
     const series = this.above.names.includes("error") ? "error" : this.above.names[0];
@@ -558,6 +560,7 @@ class Page {
       if (outcome.restarts) shown.push(["restarts", count(outcome.restarts)]);
       const time = outcome.mode === "virtual" ? "virtual time" : "wall time";
       if (outcome.seconds != null && !data.tick) shown.push([time, `${number(outcome.seconds, 3)} s`]);
+      if (outcome.wall_seconds) shown.push(["wall time", `${number(outcome.wall_seconds, 3)} s`]);
       const loads = Object.entries(outcome.used ?? {});
       if (loads.length) {
         const [link, load] = loads.reduce((most, each) => (each[1] > most[1] ? each : most));
@@ -754,6 +757,7 @@ async function fetchRun() {
   return run;
 }
 
+markOverflow();
 const run = saved ? saved.run : await fetchRun();
 if (saved && !saved.frames) showOnlyTrace(run, saved.trace);
 else {

@@ -29,7 +29,7 @@ export class Data {
     this.began = 0;
     this.thresholds = [];
     this.outages = []; // from `listOutages`, in Unix seconds
-    this.absent = []; // under churn, the agents that are absent in each frame's last round
+    this.absent = []; // under churn, the agents that are absent in the round that shows each frame
     this.watchers = []; // called with (begin, end) when these frames have changed
   }
 

@@ -1,6 +1,7 @@
 // The shared links view: a map and a table with the load and price of each link, and the route of the chosen flow.
 
 import { number, onResize } from "./data.js";
+import { hasBrokenOff } from "./states.js";
 import { element } from "./verdict.js";
 
 const SVG = "http://www.w3.org/2000/svg";
@@ -116,15 +117,16 @@ export class Network {
 
   get caption() {
     const hasLoads = this.series.some(({ key }) => key === "loads");
-    if (!hasLoads && this.run.sketch.live) return "Loads and prices are shown when the run has ended.";
+    if (this.sketch.live) return "Loads and prices are shown when the run has ended.";
+    if (hasBrokenOff(this.sketch)) return "The run has no result, so the links' loads are not known. The curves show what the agents had reached.";
     if (this.spots.length === 0) return ""; // there is no map
     return `${hasLoads ? "Width: fraction of the capacity in use; orange: full. " : ""}The number is the link's price.`;
   }
 
   // Update the view. `prices` holds the prices of links that are agents, and `route` the links of the
   // selected `agent`.
-  show({ round, chosen, agent, route, prices }) {
-    Object.assign(this, { round, chosen, agent, route, prices });
+  show({ round, sketch, chosen, agent, route, prices }) {
+    Object.assign(this, { round, sketch, chosen, agent, route, prices });
     this.showWay();
     this.box.querySelector(".quiet").textContent = this.caption;
     this.links.forEach(({ name }, k) => {

@@ -314,7 +314,7 @@ export class Watch {
       if (ending === "failed") return ending;
       if (traced.status === "done" && (steps.timed || hasAllReturns)) return "done";
       if (ending && !STATES[state].sign) return ending;
-      // The frame holds the values of the round before the step's.
+      // A frame may cover several rounds, so the step decides.
       if (absent.has(i) && !STATES[state].sign) return "absent";
       if (state === "absent" && !this.isAfterCut) return steps.list[step]?.isResult ? "done" : "playing";
       if (state === "unknown" && traced.state.size > 0) return "playing"; // infinity leaves no measurement
