@@ -12,7 +12,7 @@ import vicinal
 from tests.interface.link_agents import note_presence
 from vicinal import Say, averages
 from vicinal._show.page import scene
-from vicinal._show.page.event_stream import encode_frames
+from vicinal._show.page.event_stream import UpdateBroadcaster, encode_frames
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.topologies import ScenarioError
 
@@ -153,6 +153,15 @@ def read_page(result):
 def test_the_page_and_its_trace_have_the_absent_agents(result):
     absent = [set(GRAPH) - nodes for nodes in result.present]
     assert read_page(result) == (absent, absent)
+
+
+def test_a_live_update_has_the_absent_agents_of_its_frames(result):
+    follower = RunFollower(scene.read_scene(Path(result.run_dir)))
+    follower.open()
+    news = json.loads(UpdateBroadcaster(follower)._build_update().partition("data: ")[2])
+    assert len(news["absent"]) == news["end"] - news["begin"]
+    last = {result.nodes[follower.scene.agents[k]] for k in news["absent"][-1]}
+    assert last == set(GRAPH) - result.present[-1]
 
 
 def test_nobody_leaves_in_the_rounds_that_a_world_takes(result):
