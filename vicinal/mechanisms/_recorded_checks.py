@@ -27,9 +27,17 @@ def compare_central_solvers(relative_gain: float) -> Check:
 
 
 def check_recorded_taxes(
-    run: RecordedRun, payments: float, tolerance: float, *, allows_surplus: bool = False
+    run: RecordedRun,
+    payments: float,
+    tolerance: float,
+    *,
+    allows_surplus: bool = False,
+    is_outcome: bool = True,
 ) -> Iterator[Check]:
-    """Yield the check that the last recorded taxes balance and are the reported ones, if there are any."""
+    """Yield the check that the last recorded taxes balance, if there are any.
+
+    If their round ``is_outcome``, each must also be the reported one, to half the digits.
+    """
     if run.free or run.missing_rounds():
         return
     _, taxes = run.complete("tax")
@@ -38,10 +46,10 @@ def check_recorded_taxes(
         imbalance = min(total, 0.0) if allows_surplus else total
         error = relative_error(imbalance, float(np.abs(taxes[-1]).sum()), payments)
         reason = f"sum of the taxes in the last recorded round ({total:.2e}), relative to all payments"
-        # That round may be a step away from the outcome, so single taxes need only half the digits.
         reported = np.array([run.results[agent]["tax"] for agent in run.agents])
         gaps = np.abs(taxes[-1, :, 0] - reported)
         flaw = None
-        if relative_error(float(gaps.max()), float(np.abs(reported).sum()), payments) > math.sqrt(tolerance):
+        largest_gap = relative_error(float(gaps.max()), float(np.abs(reported).sum()), payments)
+        if is_outcome and largest_gap > math.sqrt(tolerance):
             flaw = f"agent {run.agents[gaps.argmax()]} has recorded another tax than it reports"
         yield measured(RECORDED_TAXES, error, tolerance, reason, flaw)
