@@ -23,12 +23,16 @@ from vicinal.runner._check.run_checks import verify_run_directory
 HUB = {"topology": {"links": "hub"}}
 LOG = {"form": "log", "weight": 3.0, "scale": 1.0}
 QUADRATIC = {"form": "quadratic", "slope": 1.0}
-MARKET = {"anna": {"valuation": LOG}, "s1": {"cost": QUADRATIC}, "s2": {"cost": QUADRATIC}}
+MARKET = {
+    "anna": {"valuation": LOG},
+    "s1": {"capacity": 1.0, "cost": QUADRATIC},
+    "s2": {"capacity": 1.0, "cost": QUADRATIC},
+}
 ROUTE = {
     "utilities": {
         "anna": {"source": "a", "sink": "b", "valuation": LOG},
-        "s1": {"edge": "ab", "cost": QUADRATIC},
-        "s2": {"edge": "ab", "cost": QUADRATIC},
+        "s1": {"edge": "ab", "capacity": 1.0, "cost": QUADRATIC},
+        "s2": {"edge": "ab", "capacity": 1.0, "cost": QUADRATIC},
     },
     "environment": {"edges": {"ab": ["a", "b"]}},
 }

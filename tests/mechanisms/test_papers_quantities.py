@@ -13,6 +13,7 @@ import pytest
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal._show.declared_tables import format_table
+from vicinal.mechanisms.testing import round_number_case
 from vicinal.topologies._authoring.template import build_template
 
 RELEASED_RUNS = Path(__file__).parents[1] / "released/1993e9b/runs"
@@ -29,7 +30,7 @@ def buyer(weight, scale, **position):
 
 
 def seller(slope, **more):
-    return {"cost": {"form": "quadratic", "slope": slope}, **more}
+    return {"cost": {"form": "quadratic", "slope": slope}, "capacity": 1.0, **more}
 
 
 def run_market(players, **more):
@@ -85,13 +86,13 @@ def test_a_run_of_an_earlier_version_has_its_bids(mechanism):
         assert tax == pytest.approx(sum(bids.values()) if isinstance(bids, dict) else bids)
 
 
-def test_a_default_capacity_fails_the_run_only_if_it_binds():
-    players = {"b1": buyer(10.0, 1.0), "b2": buyer(6.0, 1.0), "s1": seller(1.0), "s2": seller(2.0)}
-    result = run_market(players)
-    assert result.allocation["s1"] == [1.0] > result.allocation["s2"]
-    assert [check.name for check in result.checks if check.verdict == "fail"] == ["stated-capacity"]
-    assert "the default capacity of 1 limits the supply of s1, and" in result.verdict
-    assert run_market(players | {"s1": seller(1.0, capacity=1.0)}).passed
+@pytest.mark.parametrize("mechanism", ["proportional", "proportional-gossip", "proportional-network"])
+def test_a_supplier_without_a_capacity_is_refused(mechanism):
+    scenario = round_number_case(mechanism).scenario(1.0, 1.0)
+    name, supplier = next(pair for pair in scenario["environment"]["players"].items() if "cost" in pair[1])
+    del supplier["capacity"]
+    with pytest.raises(vicinal.ScenarioError, match=f"{name}.capacity: missing"):
+        vicinal.run(scenario, lockstep=True)
 
 
 def test_drawn_suppliers_have_the_papers_capacity_and_a_stored_run_lists_it(tmp_path):

@@ -60,8 +60,8 @@ KINDS = {"types": [1.0, 2.0], "valuation": "linear"}
 PLAYERS = {
     "a": {"valuation": {"form": "log", "weight": 2.0, "scale": 1.0}},
     "b": {"valuation": {"form": "linear", "slope": 3.0}},
-    "x": {"cost": {"form": "quadratic", "slope": 1.0}},
-    "y": {"cost": {"form": "quadratic", "slope": 2.0}},
+    "x": {"capacity": 1.0, "cost": {"form": "quadratic", "slope": 1.0}},
+    "y": {"capacity": 1.0, "cost": {"form": "quadratic", "slope": 2.0}},
 }
 WAY = {
     "a": {**PLAYERS["a"], "source": "p", "sink": "q"},

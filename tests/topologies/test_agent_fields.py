@@ -111,7 +111,9 @@ def test_flows_and_links_have_any_names(graph):
 @pytest.mark.parametrize("nodes", NODES, ids=["integers", "names", "tuples"])
 def test_a_network_market_has_any_names(nodes):
     players = {"Zoë": {"source": nodes[0], "sink": nodes[1], "valuation": lambda d: 1.5 * d}}
-    players |= {f"firm {k}": {"edge": "toll road", "cost": lambda s: s**2 / 2} for k in (1, 2)}
+    players |= {
+        f"firm {k}": {"edge": "toll road", "capacity": 1.0, "cost": lambda s: s**2 / 2} for k in (1, 2)
+    }
     problem = {"utilities": players, "environment": {"edges": {"toll road": nodes[:2]}}}
     result = vicinal.run(HUB, **problem, agent="proportional-network", lockstep=True, plot=False)
     # 1.5 (1 - d/2) = p = s (1 + s), with d = 2s

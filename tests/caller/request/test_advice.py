@@ -255,13 +255,14 @@ def test_a_vote_that_is_cut_short_names_only_that_limit():
     assert ("stopping.max_rounds" in verdict, "mechanism.rounds" in verdict) == (True, False)
 
 
-def test_a_capacity_beside_the_cost_lifts_the_default():
+def test_a_capacity_beside_the_cost_lets_a_supplier_trade():
     def trade(**capacity):
         supplier = {"cost": lambda s: s**2 / 2, **capacity}
         players = {"a": lambda d: 20 * d**0.5, "b": lambda d: 15 * d, "m": supplier, "n": supplier}
         return run(HUB, "proportional", utilities=players)
 
-    assert "beside its cost" in trade().verdict
+    with pytest.raises(vicinal.ScenarioError, match=r"m\.capacity: missing"):
+        trade()
     result = trade(capacity=50)
     assert (result.passed, result.notices, result.allocation["m"][0] > 1) == (True, [], True)
 

@@ -34,7 +34,7 @@ def backbone(graph, demands, **more):
     """Return a market with two unequal suppliers on each edge, and a consumer for each pair of nodes."""
     edges = list_edges(graph)
     players = {
-        f"{e}-s{k}": {"edge": e, "cost": {"form": "quadratic", "slope": k * (1 + n / 7)}}
+        f"{e}-s{k}": {"edge": e, "capacity": 1.0, "cost": {"form": "quadratic", "slope": k * (1 + n / 7)}}
         for n, e in enumerate(edges)
         for k in (1, 2)
     }
@@ -165,7 +165,8 @@ def test_processes_with_a_crash_give_the_bits_of_lockstep(tmp_path, monkeypatch)
 def test_a_standing_network_has_the_rules_of_a_single_run():
     environment = backbone(SQUARE, [(0, 2), (2, 0)])
     for player in environment["players"].values():
-        del player["cost" if "edge" in player else "valuation"]
+        for key in ("cost", "capacity") if "edge" in player else ("valuation",):
+            del player[key]
     network = make_network(environment, "proportional-network", None, "ab", HUB)
     rules = network.adapter.rules
     assert rules.keys() == {"mechanism", "life", "stopping", "safeguarded", "own_scales"}

@@ -211,7 +211,10 @@ def test_custom_curve_is_validated(tmp_path, value, slope, said):
     name = f"own{abs(hash((value, slope)))}"
     (tmp_path / f"{name}.py").write_text(OWN.format(value=value, slope=slope))
     players = near_worst_case_players(2, 3)
-    players["s0"] = players["s1"] = {"cost": {"form": f"{name}:Cost", "arguments": {"size": 1.0}}}
+    players["s0"] = players["s1"] = {
+        "capacity": 1.0,
+        "cost": {"form": f"{name}:Cost", "arguments": {"size": 1.0}},
+    }
     path = scenario(tmp_path, players)
     if said is None:
         assert play(path).passed
@@ -223,7 +226,7 @@ def test_custom_curve_is_validated(tmp_path, value, slope, said):
 
 def test_no_trade_is_an_equilibrium_where_nobody_gains_by_one(tmp_path):
     players = {"c": {"valuation": {"form": "linear", "slope": 1.0}}}
-    players |= {f"s{k}": {"cost": {"form": "linear", "slope": 2.0}} for k in range(2)}
+    players |= {f"s{k}": {"capacity": 1.0, "cost": {"form": "linear", "slope": 2.0}} for k in range(2)}
     found = play(scenario(tmp_path, players))
     assert found.passed
     assert [found.allocation[i] for i in players] == [[0.0]] * 3

@@ -10,7 +10,7 @@ from vicinal.mechanisms.proportional._evaluation import planner
 def test_suppliers_with_the_same_linear_cost_share_the_optimum_equally():
     edges = {f"e{k}": [f"n{k}", f"n{k + 1}"] for k in range(9)}
     cost = {"form": "linear", "slope": 0.2}
-    players = {f"{edge}-{k}": {"edge": edge, "cost": cost} for edge in edges for k in (1, 2)}
+    players = {f"{edge}-{k}": {"edge": edge, "capacity": 1.0, "cost": cost} for edge in edges for k in (1, 2)}
     players["anna"] = {
         "source": "n0",
         "sink": "n9",
@@ -63,7 +63,8 @@ def test_equal_consumers_with_a_unique_optimum_keep_their_bits(monkeypatch):
     valuation = {"form": "log", "weight": 2.0, "scale": 1.0}
     players = {f"c{k}": {"source": "a", "sink": "b", "valuation": valuation} for k in range(9)}
     players |= {
-        i: {"edge": "ab", "cost": {"form": "quadratic", "slope": s}} for i, s in (("m", 1), ("n", 1.3))
+        i: {"edge": "ab", "capacity": 1.0, "cost": {"form": "quadratic", "slope": s}}
+        for i, s in (("m", 1), ("n", 1.3))
     }
     optimum = find_optimum(players)
     monkeypatch.setattr(planner._AdmmSolver, "even_out_ties", lambda self: None)  # as in 0.17.0

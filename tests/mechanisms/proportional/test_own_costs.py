@@ -61,7 +61,7 @@ def test_a_cost_counts_from_its_value_at_0(cost):
 def test_a_constant_changes_nothing_on_a_network():
     def run_with(cost):
         players = {"anna": {"source": "a", "sink": "b", "valuation": lambda d: 3 * d}}
-        players |= {mill: {"edge": "ab", "cost": cost} for mill in ("m1", "m2")}
+        players |= {mill: {"edge": "ab", "capacity": 1.0, "cost": cost} for mill in ("m1", "m2")}
         return run(players, "proportional-network", environment={"edges": {"ab": ["a", "b"]}})
 
     plain, shifted = run_with(lambda s: s * s), run_with(lambda s: s * s + 5)

@@ -14,7 +14,7 @@ def test_the_values_confirm_a_slope_whose_fit_overrates_its_error():
     d = 2 s where the price is w (1 - d / 2). So w = C'(s) (1 + s) / (1 - s) gives s = 0.1.
     """
     worth = 0.361 * 3.9 * 0.1**2.9 * 1.1 / 0.9
-    seller = {"cost": lambda s: 0.361 * s**3.9}
+    seller = {"capacity": 1.0, "cost": lambda s: 0.361 * s**3.9}
     players = {"buyer": lambda d: worth * d, "a": seller, "b": seller}
     hub = {"topology": {"links": "hub"}}
     result = vicinal.run(hub, "proportional", utilities=players, lockstep=True, out=False)

@@ -47,7 +47,7 @@ def draw_consumer(rng):
 
 
 def draw_supplier(rng):
-    return {"cost": {"form": "quadratic", "slope": rng.uniform(1, 2)}}
+    return {"capacity": 1.0, "cost": {"form": "quadratic", "slope": rng.uniform(1, 2)}}
 
 
 def draw_market(rng):

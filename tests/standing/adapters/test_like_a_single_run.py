@@ -8,6 +8,7 @@ from tests.standing.adapters.support import latest, make_network, start
 from tests.standing.adapters.test_repeated import write
 from vicinal._cli.entry_point import main
 from vicinal._standing.files.network import load_network
+from vicinal.interface.errors import Invalid
 from vicinal.topologies import ScenarioError
 
 FLATS = {i: {"theta": -0.5, "sigma": sigma} for i, sigma in zip("abc", (12, 10, 2), strict=True)}
@@ -75,14 +76,13 @@ def test_shares_of_a_clear_sign_are_confirmed(settings, shares, tmp_path):
     assert found == pytest.approx(shares, abs=1e-4)
 
 
-def test_no_market_is_confirmed_at_a_capacity_that_nobody_has_stated(tmp_path):
+def test_a_supplier_must_state_its_capacity(tmp_path):
     market = {"name": "proportional-gossip", "sums": "tree"}
     network = make_network({"kind": "two-sided-market"}, market, None, members="abcd")
     buyers = {i: {"valuation": {"form": "log", "weight": 50.0, "scale": 1.0}} for i in "ab"}
     seller = {"cost": {"form": "quadratic", "slope": 1.0}}
-    decisions = decide(network, buyers | dict.fromkeys("cd", seller), tmp_path)
-    assert "confirmed" not in {decision.status for decision in decisions}
-    assert "such as capacity = 1" in decisions[-1].reason
+    with pytest.raises(Invalid, match="capacity"):
+        network.adapter.read_input("c", seller, ())
     results = confirm(network, buyers | dict.fromkeys("cd", seller | {"capacity": 1}), tmp_path)
     assert results[-1]["allocation"] == pytest.approx([1])
 

@@ -215,7 +215,7 @@ def test_only_the_private_file_names_code_and_updates_read_no_file(path, monkeyp
         (custom, {"class": name}),
         (custom, {"table": "other.csv"}),
         (custom, {"level": [["other.csv"]]}),
-        (market.pool("a02", PLAYERS["a02"]), {"cost": {"form": name}}),
+        (market.pool("a02", PLAYERS["a02"]), {"capacity": 1.0, "cost": {"form": name}}),
         (garage({"a": 6, "b": 6}).pool("a", car(5, 3)), {"device": "model", "function": name}),
     ]
     opened = []

@@ -29,7 +29,7 @@ LINKS = {
     },
 }
 NEEDS = {"kind": "bandwidth", "links": {"x": 2, "y": 3}, "needs": {"a": ["x"], "b": ["x", "y"], "c": ["y"]}}
-BUYER, SELLER = {"w": 3.0, "s": 1.0}, {"cost": {"form": "quadratic", "slope": 1.0}}
+BUYER, SELLER = {"w": 3.0, "s": 1.0}, {"capacity": 1.0, "cost": {"form": "quadratic", "slope": 1.0}}
 PLAYERS = {"a00": BUYER, "a01": {**BUYER, "w": 2.0}, "a02": SELLER, "a03": SELLER}
 MARKET = {"kind": "two-sided-market", "players": PLAYERS}
 ROUTED = {
@@ -100,7 +100,7 @@ def split(loaded):
             inputs = section.pop("valuations")["agents"]
         case "two-sided-market" | "two-sided-network":
             for i, own in section["players"].items():
-                inputs[i] = {key: own.pop(key) for key in ("valuation", "cost") if key in own}
+                inputs[i] = {key: own.pop(key) for key in ("valuation", "cost", "capacity") if key in own}
         case "levelling:Pool":
             inputs = {i: {"value": own["claim"]} for i, own in loaded.private.items()}
         case "convoy:Road":

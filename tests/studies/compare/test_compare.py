@@ -105,7 +105,7 @@ def test_mistakes_raise():
 
 def test_a_market_reads_both_spellings():
     def load(consumer):
-        supplier = {"cost": {"form": "quadratic", "slope": 1.0}}
+        supplier = {"capacity": 1.0, "cost": {"form": "quadratic", "slope": 1.0}}
         return from_python.scenario_from_arguments(
             EDGES, agent="proportional-gossip", utilities={0: consumer, 1: supplier, 2: supplier}
         ).hash

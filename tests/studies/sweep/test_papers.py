@@ -30,7 +30,7 @@ def draw_flows(n, generator):
 def draw_market(n, generator):
     weights = [generator.uniform(1, 2) for _ in range(n)]
     buyers = {f"buyer-{k}": lambda d, a=a: a * math.log1p(d) for k, a in enumerate(weights)}
-    return {"utilities": buyers | {f"mill-{k}": {"cost": lambda s: s**2} for k in range(2)}}
+    return {"utilities": buyers | {f"mill-{k}": {"capacity": 1.0, "cost": lambda s: s**2} for k in range(2)}}
 
 
 def draw_routes(n, generator):

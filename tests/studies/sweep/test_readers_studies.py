@@ -23,7 +23,9 @@ def draw_market(sellers, seed):
 def draw_players(sellers, seed):
     weights, factors = draw_market(sellers, seed)
     players = {f"b{i}": lambda d, w=w: w * log(1 + d) for i, w in enumerate(weights)}
-    return players | {f"s{j}": {"cost": lambda s, c=c: c * s**2} for j, c in enumerate(factors)}
+    return players | {
+        f"s{j}": {"capacity": 1.0, "cost": lambda s, c=c: c * s**2} for j, c in enumerate(factors)
+    }
 
 
 def solve_market(weights, factors, *, is_strategic):

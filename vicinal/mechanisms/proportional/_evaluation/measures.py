@@ -1,18 +1,16 @@
 """The measures of incentives, welfare and balance that the judges of single and network markets share."""
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface.checks import FEASIBILITY, TAXES, Check, measured
 from vicinal.mechanisms._components import merge_dicts, omit_none
-from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
-    from vicinal.interface.game import Game
 
 
 @dataclass(slots=True)
@@ -111,19 +109,6 @@ def summarise_balance(markets: Sequence[SettledMarket]) -> dict[str, object]:
     if 0 < len(complete) < len(markets):
         numbers["complete_tax_sum"] = math.fsum(tax for market in complete for tax in market.taxes.values())
     return numbers
-
-
-def find_suppliers_at_default_capacity(game: Game, amounts: Mapping[str, float]) -> list[str]:
-    """Return the suppliers that have no stated capacity, and supply all of the default.
-
-    Runs of version 0.1 have none, because they could not state a capacity.
-    """
-    rules = market_rules(game)
-    if not rules.get("safeguarded"):
-        return []
-    inputs = market_inputs(game)
-    unstated = [i for i in amounts if "cost" in inputs[i] and "capacity" not in inputs[i]]
-    return [i for i in unstated if amounts[i] >= 1.0 - rules["stopping"]["tolerance"]]
 
 
 def list_balance_checks(
