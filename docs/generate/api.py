@@ -21,7 +21,7 @@ _PAGES = {
         "See [From Python](../guides/python.md) for examples.",
         """
         run runner.api.Options Result compose sweep plot plot_sweep open_run *
-        runner.judge.facts.RunStatistics runner.errors
+        runner.judge.facts.RunStatistics runner.errors node.secret_values.SecretValues
         """,
     ),
     "topologies": (

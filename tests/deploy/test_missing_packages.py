@@ -1,14 +1,13 @@
 """Test the messages about packages that the user's code imports and the images lack."""
 
 import re
-from pathlib import Path
+from importlib.metadata import version
 from types import SimpleNamespace
 
 import pytest
 
 from vicinal._base.spelling import spell_options_as_flags
 from vicinal._deploy.compose import build_context
-from vicinal._deploy.compose.missing_packages import warn_of_missing_packages
 from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal._deploy.project_writer import read_variable
 from vicinal.node.protocol.imports import import_object
@@ -46,13 +45,16 @@ def warnings_of(tmp_path, monkeypatch):
 
 
 @pytest.mark.extended("takes over a second")
-def test_an_imported_package_is_named_until_the_images_may_have_it(warnings_of, tmp_path):
-    needs = tmp_path / "needs.txt"
+def test_an_imported_package_is_named_until_the_images_have_it(warnings_of, tmp_path):
+    (warning,) = warnings_of()
+    assert warning.startswith("imports_yaml.py imports yaml,")
+    assert warning.endswith("--with-dockerfile")
+    needs, installed = tmp_path / "needs.txt", tmp_path / "project/build-context/requirements.txt"
     needs.write_text("tabulate\n")
-    for options in ({}, {"with_dockerfile": True}, {"requirements": needs}):
-        (warning,) = warnings_of(**options)
-        assert warning.startswith("imports_yaml.py imports yaml,")
-        assert "list PyYAML in a file" in warning
+    pin = f"PyYAML=={version('PyYAML')}"
+    for options, lines in (({"with_dockerfile": True}, [pin]), ({"requirements": needs}, [pin, "tabulate"])):
+        assert warnings_of(**options) == [f"the images install {pin} from PyPI"]
+        assert installed.read_text().splitlines() == lines
     needs.write_text("pyyaml>=6\n")
     assert warnings_of(requirements=needs) == []
     assert warnings_of(images="mine") == []
@@ -65,18 +67,6 @@ def test_a_failed_import_inside_a_module_says_how_containers_get_packages(tmp_pa
         import_object("imports_absent:greet")
     with pytest.raises(ValueError, match=r"folder or on the path$"):
         import_object("absent_package.module:greet")
-
-
-@pytest.mark.extended("lists the installed packages")
-def test_a_call_and_the_command_are_each_told_how_to_add_a_package():
-    imports, warnings = {"yaml": Path("mine.py")}, []
-    warn_of_missing_packages(imports, "", warnings.append)
-    with spell_options_as_flags():
-        warn_of_missing_packages(imports, "", warnings.append)
-    warn_of_missing_packages(imports, "PyYAML @ https://example.org/mine.whl", warnings.append)
-    of_call, of_command = warnings
-    assert ("name PyYAML in requirements=" in of_call, "--" in of_call) == (True, False)
-    assert ("--requirements" in of_command, "requirements=" in of_command) == (True, False)
 
 
 def test_installing_a_package_cures_the_failed_import(tmp_path, monkeypatch):

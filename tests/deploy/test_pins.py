@@ -1,14 +1,26 @@
-"""Test which requirements the images of ``vicinal.compose`` get, with made-up installed packages."""
+"""Test which packages the images of ``vicinal.compose`` get, with made-up installed packages."""
 
+import io
 import json
+import zipfile
 
+import packaging.requirements  # noqa: F401 - before the fixture hides it
 import pytest
 
 from vicinal._deploy.compose import missing_packages
-from vicinal._deploy.compose.pins import describe_pins, describe_replaced_forks, pin_packages
+from vicinal._deploy.compose.installed_wheel import pack_installed_package
+from vicinal._deploy.compose.pins import choose_packages, describe_pins, describe_replaced_forks
 from vicinal.errors import UserError
 
 GIT = {"url": "https://anna:s3cret@git.example.org/lab.git", "vcs_info": {"vcs": "git", "commit_id": "0a1b"}}
+
+
+def pin_packages(imports, stated):
+    return choose_packages(imports, stated).requirements
+
+
+def list_copies(imports, stated=()):
+    return sorted(package.name for package in choose_packages(imports, stated).copies)
 
 
 @pytest.fixture
@@ -17,7 +29,7 @@ def install(tmp_path, monkeypatch):
     monkeypatch.setattr(missing_packages, "_AGENT_REQUIREMENTS", tmp_path / "image.txt")
     (tmp_path / "image.txt").write_text("acme-base\n")
 
-    def write(name, file, origin=None, needs=(), installer="pip"):
+    def write(name, file, origin=None, needs=(), installer="pip", pure=False):
         info = tmp_path / f"{name}-1.0.dist-info"
         info.mkdir()
         (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
@@ -25,6 +37,7 @@ def install(tmp_path, monkeypatch):
         lines = [f"Name: {name}", "Version: 1.0+cpu", *(f"Requires-Dist: {line}" for line in needs)]
         (info / "METADATA").write_text("\n".join(["Metadata-Version: 2.1", *lines, ""]))
         (info / "RECORD").write_text(f"{file},,\n")
+        (info / "WHEEL").write_text(f"Tag: {'py3-none-any' if pure else 'cp314-abi3-linux_x86_64'}\n")
         (info / "INSTALLER").write_text(f"{installer}\n")
         if origin:
             (info / "direct_url.json").write_text(json.dumps(origin))
@@ -79,7 +92,9 @@ def test_the_index_supplies_what_one_of_its_packages_depends_on(install, origin)
 )
 def test_an_origin_that_a_build_cannot_fetch_is_refused_until_a_requirement_names_the_package(install, url):
     install("My_Lab", "lab.py", {"url": url})
-    with pytest.raises(UserError, match=r'My_Lab was installed from .*requirements=\["My_Lab @') as refusal:
+    with pytest.raises(
+        UserError, match=r'My_Lab is compiled.* was installed from .*requirements=\["My_Lab @'
+    ) as refusal:
         pin_packages(["lab"], [])
     assert "s3cret" not in str(refusal.value)
     assert pin_packages(["lab"], ["my-lab>=1", "pandas"]) == ["my-lab>=1", "pandas"]
@@ -139,3 +154,54 @@ def test_a_wheel_for_linux_is_pinned(install, platform):
     url = f"https://example.org/lab-1.0-py3-none-{platform}.whl"
     install("lab", "lab.py", {"url": url})
     assert pin_packages(["lab"], []) == [f"lab @ {url}"]
+
+
+@pytest.mark.parametrize("origin", [None, GIT, {"url": "file:///home/anna/lab", "dir_info": {}}])
+def test_a_pure_package_is_copied_wherever_it_came_from_unless_a_line_replaces_it(install, origin):
+    install("lab", "lab.py", origin, pure=True)
+    assert (list_copies(["lab"]), pin_packages(["lab"], [])) == (["lab"], [])
+    assert list_copies(["lab"], ["lab==2"]) == []
+
+
+def test_what_a_copy_requires_in_an_image_is_copied_or_pinned(install):
+    needs = [
+        "units[si]",
+        "solver[gpu]",
+        "absent",
+        "acme-base",
+        "colours; os_name == 'nt'",
+        "docs; extra == 'dev'",
+    ]
+    install("lab", "lab.py", needs=needs, pure=True)
+    install("units", "units.py", needs=["lab", "prefixes; extra == 'si'"], pure=True)
+    for name in ("prefixes", "colours", "docs", "acme_base"):
+        install(name, f"{name}.py", pure=True)
+    install("solver", "solver.so")
+    assert list_copies(["lab"]) == ["lab", "prefixes", "units"]
+    assert pin_packages(["lab"], []) == ["solver[gpu]==1.0"]
+
+
+@pytest.mark.parametrize(("need", "pins"), [("numpy>=1", []), ("numpy<2", ["numpy==1.0"])])
+def test_a_package_of_the_image_is_pinned_only_if_a_copy_needs_another_version(install, tmp_path, need, pins):
+    (tmp_path / "image.txt").write_text("numpy\n")
+    install("numpy", "numbers.so")
+    install("lab", "lab.py", needs=[need], pure=True)
+    assert pin_packages(["lab"], []) == pins
+
+
+def test_an_editable_package_that_a_copy_requires_is_not_left_to_the_index(install):
+    install("lab", "lab.py", needs=["units"], pure=True)
+    install("units", "units.pth", {"url": "file:///units", "dir_info": {"editable": True}}, pure=True)
+    with pytest.raises(UserError, match="units is editable"):
+        choose_packages(["lab"], [])
+
+
+def test_a_copy_has_the_data_and_no_login(install, tmp_path):
+    install("lab", "lab/__init__.py", GIT, needs=[f"units @ {GIT['url']} ; os_name == 'posix'"], pure=True)
+    (tmp_path / "lab/rates.csv").write_text("0.21\n")
+    with (tmp_path / "lab-1.0.dist-info/RECORD").open("a") as record:
+        record.write("lab/rates.csv,,\nlab-1.0.dist-info/direct_url.json,,\n")
+    (package,) = choose_packages(["lab"], []).copies
+    with zipfile.ZipFile(io.BytesIO(pack_installed_package(package)[1])) as wheel:
+        assert wheel.read("lab/rates.csv") == b"0.21\n"
+        assert not any(b"s3cret" in wheel.read(name) for name in wheel.namelist())

@@ -295,11 +295,6 @@ def test_the_module_holds_what_the_agent_uses_with_its_comments_and_nothing_else
 
 
 REFUSED = {
-    "key": ("import os\nKEY = 'Bearer ' + os.environ['API_KEY']\nf = lambda x: KEY", "KEY .* API_KEY"),
-    "key-in-closure": (
-        "import os\nf = (lambda key: lambda x: key)({'a': os.environ['API_KEY']})",
-        "key .* API_KEY",
-    ),
     "environment": ("import os\nf = lambda x: os.getenv('API_KEY')", "reads the .* variable API_KEY"),
     "file": ("NAME = 'data.csv'\ndef f(x):\n    return open(NAME).read()", "f opens data.csv.*rules="),
     "file-in-folder": (
@@ -407,7 +402,7 @@ def test_notices_name_what_the_containers_may_lack(case, monkeypatch):
         f = make(3)
         """
     _, notices = case(source, rules={"key": "sk-0123456789"})
-    for text in ("value of rate", "`random.seed(1)`", "uses argv", "calls open(f'{x}.txt')", "API_KEY"):
+    for text in ("value of rate", "`random.seed(1)`", "uses argv", "calls open(f'{x}.txt')", "rules.key"):
         assert text in notices
     assert "np.random.seed" not in notices  # the agent draws nothing from NumPy
 
@@ -474,9 +469,9 @@ def test_a_mechanisms_results_keep_the_order_of_the_graph(compose):
     assert list(run_project().values) == ["c", "a", "b"]
 
 
-def test_a_package_that_the_images_lack_is_pinned_and_named(case):
-    _, notices = case("def f(x):\n    import pytest\n    return x")
-    pin = f"pytest=={metadata.version('pytest')}"
+def test_a_compiled_package_that_the_images_lack_is_pinned_and_named(case):
+    _, notices = case("def f(x):\n    import psutil, iniconfig\n    return x")
+    pin = f"psutil=={metadata.version('psutil')}"
     assert (OUT / "requirements.txt").read_text() == f"{pin}\n"
     assert pin in notices
 

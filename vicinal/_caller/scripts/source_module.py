@@ -15,7 +15,7 @@ import re
 import sys
 from collections.abc import Iterable, Mapping
 from types import FunctionType, ModuleType
-from typing import Any, NamedTuple, TypeAliasType
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAliasType
 
 import vicinal
 from vicinal._caller.scripts import builders
@@ -33,6 +33,7 @@ from vicinal._caller.scripts.sources import (
     find_function,
     list_assigned_attributes,
     list_bindings,
+    list_sources,
 )
 from vicinal._caller.scripts.spelling import ValueSpeller
 from vicinal.errors import UserError
@@ -41,6 +42,10 @@ from vicinal.node._user_code.classes import find_name
 from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_user_file, is_users_module
+from vicinal.node.secret_values import SECRET_VALUES_FILE, SecretValues
+
+if TYPE_CHECKING:
+    from vicinal._caller.scripts.secret_texts import SecretTexts
 
 USE_MODULE = "move it to a module beside the script, and import it from there"
 # Code with these reaches parts of the script that it does not name.
@@ -60,11 +65,12 @@ class ModuleWriter:
 
     Args:
         objects: the functions and classes of the call, which tell from which run of the script it comes.
+        secrets: takes the texts that the module must not hold. It reads them from the project's secrets.
     Attributes:
         values: the live object behind each of its names, except those that it imports from libraries.
     """
 
-    def __init__(self, objects: Iterable[object] = ()) -> None:
+    def __init__(self, objects: Iterable[object], secrets: SecretTexts) -> None:
         self.values: dict[str, Any] = {}
         self._globals = _find_script_globals(objects)
         given = (entry for entry in get_given_objects().items() if entry[0].startswith(SCRIPT_PREFIX))
@@ -75,7 +81,10 @@ class ModuleWriter:
         self._imports: dict[str, tuple[int, int]] = {}
         self._blocks: dict[str, _Block] = {}
         self._factories: dict[str, str] = {}  # their names, by their text after the name
-        self._speller = ValueSpeller(self.add, lambda x: id(x) in self._names or id(x) in self._script_names)
+        self._secrets = secrets
+        self._secrets_name: str | None = None
+        secrets.allow_literals(list_sources(self._globals))
+        self._speller = ValueSpeller(self.add, self._has_name, secrets, self._add_secrets)
 
     @property
     def written_variables(self) -> list[str]:
@@ -125,6 +134,17 @@ class ModuleWriter:
             text += ("\n\n" if is_definition else separator) + block + "\n"
             separator = "\n\n" if is_definition else ""
         return text
+
+    def _has_name(self, value: object) -> bool:
+        return id(value) in self._names or id(value) in self._script_names
+
+    def _add_secrets(self) -> str:
+        """Add the table of the project's secrets, and return its name."""
+        if self._secrets_name is None:
+            self._secrets_name = name = self._invent_name("_secrets")
+            text = f"{name} = {self.add(SecretValues, '')}(__file__)  # what {SECRET_VALUES_FILE} holds"
+            self._blocks[name] = _Block(_FIRST, text)
+        return self._secrets_name
 
     def _is_decorated(self, cls: type) -> bool:
         block = self._blocks.get(self._names.get(id(cls), ""))
@@ -252,6 +272,7 @@ class ModuleWriter:
                 f"the source text of {name} cannot be found; define it in a script's file, or in a "
                 "notebook's cell without a magic such as %%time, and run that again after an edit"
             )
+        self._secrets.allow_literals([place.source])
         defaults = self._spell_changed_defaults(function, place)
         if _is_only_registered(function, place):
             bare = copy.copy(place.node)

@@ -10,13 +10,12 @@ import functools
 import graphlib
 import itertools
 import math
-import os
 import random
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum
 from types import FunctionType, MethodType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 import numpy as np
@@ -27,10 +26,12 @@ from vicinal.errors import UserError
 from vicinal.node._async.linearizability import Linearizable, linearizable
 from vicinal.node._user_code.source_files import is_users_module
 
+if TYPE_CHECKING:
+    from vicinal._caller.scripts.secret_texts import SecretTexts
+
 _PASS_IT = "create it inside the function, or pass its data as rules= or private="
 DRAW_OWN_NUMBERS = "let each agent draw from config.random or node.random, and pass seed="
 _MAX_VALUE_CHARACTERS = 100_000  # a plain choice; nobody reads or edits more
-_MIN_SECRET_CHARACTERS = 8  # shorter settings, such as "true", occur in any text
 _LINE_WIDTH = 80
 _Call = tuple[object, Iterable[object], Mapping[str, object]]
 # The pickle of such a value is one call of its class.
@@ -40,24 +41,30 @@ _ONE_CALL_TYPES = (
 )
 
 
-def find_environment_variable(text: str) -> str | None:
-    """Return the name of an environment variable whose value may be a key, and occurs in a text."""
-    found = (k for k, x in os.environ.items() if len(x) >= _MIN_SECRET_CHARACTERS and x in text)
-    return max(found, key=lambda name: len(os.environ[name]), default=None)
-
-
 class ValueSpeller:
     """Spells the values of one module.
 
     Args:
         refer: adds an object to the module, and returns its name there. It also gets a name to suggest.
         has_name: whether the script or the module already has a name for an object.
+        secrets: takes the texts that must not be written.
+        refer_to_secrets: returns the module's name for the table from which it reads those.
     Attributes:
-        written: the number of characters that each variable's values have taken.
+        written: the variables of which a value has been written.
     """
 
-    def __init__(self, refer: Callable[[Any, str], str], has_name: Callable[[object], bool]) -> None:
-        self.written = collections.Counter[str]()
+    def __init__(
+        self,
+        refer: Callable[[Any, str], str],
+        has_name: Callable[[object], bool],
+        secrets: SecretTexts,
+        refer_to_secrets: Callable[[], str],
+    ) -> None:
+        self.written: dict[str, None] = {}
+        self._sizes = collections.Counter[str]()  # the characters that each variable's values have taken
+        self._secrets = secrets
+        self._refer_to_secrets = refer_to_secrets
+        self._is_in_key = False
         self._refer = refer
         self._has_name = has_name
 
@@ -87,7 +94,7 @@ class ValueSpeller:
         if (kind is np.ndarray or isinstance(value, np.generic)) and value.dtype.kind in "biufcU":
             return self._spell_numpy(value, label)
         if isinstance(value, Enum) and value.name in kind.__members__:
-            self.written[label] += len(value.name)
+            self.written[label] = None
             return f"{self.spell(kind, label)}.{value.name}"
         if kind is MethodType:
             owner = self.spell_argument(value.__self__, f"{type(value.__self__).__name__}_object")
@@ -99,6 +106,10 @@ class ValueSpeller:
             cure = DRAW_OWN_NUMBERS if is_generator else _PASS_IT
             raise UserError(f"{label} holds a {kind.__name__}, which cannot be written as text; {cure}")
         function, arguments, keywords = call
+        if kind is decimal.Decimal:
+            self._secrets.allow(str(value))
+        elif kind in (nx.Graph, nx.DiGraph):
+            self._secrets.allow(list(value))
         parts = [self.spell(part, label) for part in arguments]
         parts += [f"{key}={self.spell(part, label)}" for key, part in keywords.items()]
         return _join(f"{self.spell(function, label)}(", parts, ")")
@@ -113,26 +124,36 @@ class ValueSpeller:
 
     def _spell_scalar(self, value: object, label: str) -> str:
         text = repr(value)
-        if type(value) in (str, bytes, int) and (variable := find_environment_variable(str(value))):
-            raise UserError(
-                f"{label} holds the text of the environment variable {variable}, which may be a key; "
-                "if everyone may read it, pass it as rules= or private="
-            )
-        self.written[label] += len(text)
-        if self.written[label] > _MAX_VALUE_CHARACTERS:
+        name = None
+        if isinstance(value, str | bytes) and not self._is_in_key:
+            name = self._secrets.hold_back(value, label)
+        self._sizes[label] += len(text)
+        if self._sizes[label] > _MAX_VALUE_CHARACTERS:
             raise _refuse_size(label)
+        if name is not None:
+            encoding = '.encode("latin-1")' if isinstance(value, bytes) else ""
+            return f"{self._refer_to_secrets()}[{name!r}]{encoding}"
+        self.written[label] = None
         if isinstance(value, complex):  # its own text loses the sign of a zero
             return f"complex({self.spell(value.real, label)}, {self.spell(value.imag, label)})"
         return f'float("{text}")' if isinstance(value, float) and not math.isfinite(value) else text
 
+    def _spell_key(self, key: object, label: str) -> str:
+        was_in_key, self._is_in_key = self._is_in_key, True
+        try:
+            return self.spell(key, label)
+        finally:
+            self._is_in_key = was_in_key
+
     def _spell_collection(self, value: Any, label: str) -> str:
         kind = type(value)
         if not value:
-            self.written[label] += 1
+            self.written[label] = None
         if kind is dict:
-            entries = (f"{self.spell(key, label)}: {self.spell(x, label)}" for key, x in value.items())
+            entries = (f"{self._spell_key(key, label)}: {self.spell(x, label)}" for key, x in value.items())
             return _join("{", entries, "}")
-        parts = [self.spell(part, label) for part in value]
+        is_text_set = kind in (set, frozenset) and all(isinstance(part, str) for part in value)
+        parts = [self.spell(part, label) for part in (sorted(value) if is_text_set else value)]
         if kind is list:
             return _join("[", parts, "]")
         if kind is tuple:

@@ -12,8 +12,14 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from importlib.metadata import version
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from vicinal._deploy.compose.installed_wheel import pack_installed_vicinal
+from vicinal._base.spelling import format_name_list
+from vicinal._deploy.compose.installed_wheel import (
+    COPY_SUFFIX,
+    pack_installed_package,
+    pack_installed_vicinal,
+)
 from vicinal._deploy.project_writer import (
     foreign_file_error,
     is_generated_file,
@@ -21,13 +27,22 @@ from vicinal._deploy.project_writer import (
     read_variable,
 )
 
+if TYPE_CHECKING:
+    from vicinal._deploy.compose.pins import ImagePackages
+
 CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"
 _SHIPPED_FILES = (DOCKERFILE, "constraints.txt", "requirements-agent.txt")
 _BASE_VARIABLE = "VICINAL_PYTHON_IMAGE"
 # An official image whose Python is older than 3.14, in which vicinal cannot be installed.
 _TOO_OLD_BASE = re.compile(r"python:3\.(\d|1[0-3])\b")
-_GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal*.whl")
+_GENERATED_FILES = (
+    *_SHIPPED_FILES,
+    "requirements.txt",
+    "vicinal-version.txt",
+    "vicinal*.whl",
+    f"*{COPY_SUFFIX}",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +52,8 @@ class BuildContext:
     files: Mapping[str, bytes]
 
     @classmethod
-    def collect(cls, requirements: str, project: Path) -> BuildContext:
-        """Return the context for this Python, the installed vicinal and the user's requirements."""
+    def collect(cls, packages: ImagePackages, project: Path) -> BuildContext:
+        """Return the context for this Python, the installed vicinal and the user's packages."""
         # Read them as text, because Git may have given them Windows' line ends.
         shipped = Path(__file__).with_name("image")
         files = {name: (shipped / name).read_text("utf-8").encode() for name in _SHIPPED_FILES}
@@ -46,7 +61,8 @@ class BuildContext:
         wheel_name, wheel = pack_installed_vicinal()
         files[wheel_name] = wheel
         files["vicinal-version.txt"] = f"vicinal=={version('vicinal')}\n".encode()
-        files["requirements.txt"] = requirements.encode()
+        files.update(map(pack_installed_package, packages.copies))
+        files["requirements.txt"] = "".join(f"{line}\n" for line in packages.requirements).encode()
         return cls(files)
 
     @property
@@ -101,6 +117,13 @@ def replace_context(project: Path, context: BuildContext | None) -> None:
         folder.mkdir()
         for name, content in context.files.items():
             (folder / name).write_bytes(content)
+
+
+def describe_copies(project: Path) -> str:
+    """Name the packages whose code a project holds."""
+    wheels = sorted((project / CONTEXT_FOLDER).glob(f"*{COPY_SUFFIX}"))
+    names = [wheel.name.partition("-")[0] for wheel in wheels]
+    return f"copies of {format_name_list(['vicinal', *names])}" if names else "a copy of vicinal"
 
 
 def has_context(project: Path) -> bool:

@@ -5,21 +5,28 @@ import re
 import shlex
 import subprocess
 import sys
+import tomllib
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
 from vicinal._base.notice import Notice
-from vicinal._base.spelling import format_count, inherit_spelling, spell_option
+from vicinal._base.spelling import format_count, format_name_list, inherit_spelling, spell_option
 from vicinal._caller.request.keywords import AgentArgument, ProblemKeywords, Warn
 from vicinal._caller.request.notices import skip_ignored
 from vicinal._caller.request.ways import explain_keyword
-from vicinal._caller.scripts.spelling import find_environment_variable
+from vicinal._caller.scripts.secret_texts import SecretTexts
+from vicinal._deploy.compose.build_context import describe_copies
+from vicinal._deploy.compose.held_secrets import (
+    describe_secrets,
+    hold_back_in_scenario,
+    replace_secret_values,
+)
 from vicinal._deploy.compose.pins import (
+    choose_packages,
     describe_git_need,
     describe_pins,
     describe_replaced_forks,
-    pin_packages,
 )
 from vicinal._deploy.compose.project_code import ProjectCode, collect_code
 from vicinal._deploy.compose.scenario_text import choose_sections, describe_arrows, format_scenario
@@ -30,6 +37,7 @@ from vicinal.errors import UserError
 from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.node._user_code.given_code import keeps_given_code
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
+from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner import api
 from vicinal.topologies._python_api.agent_argument import list_conditions
 from vicinal.topologies._python_api.function_arguments import expects_graph
@@ -42,6 +50,13 @@ if TYPE_CHECKING:
 # Containers cannot follow these arguments of ``run``.
 _ONLY_FOR_RUN = ("always", "watch", "lockstep", "virtual", "broker", "ca", "cert", "key")
 _REQUIREMENTS = "requirements.txt"
+_DATA_OF_FUNCTIONS = {
+    "mechanism.rules": "rules",
+    "mechanism.expected": "expected",
+    "environment.values": "private",
+    "topology.attributes": "attributes",
+    "topology.edges": "attributes",
+}
 _SHOW_ADDRESS = "docker compose logs page"
 _OTHER_PORT = f"{PAGE_PORT_VARIABLE}={DEFAULT_PAGE_PORT + 1}"
 _DOWN = "docker compose down --volumes --remove-orphans"
@@ -70,6 +85,7 @@ def compose(
     page: bool = True,
     trace: bool | int | None = None,
     requirements: Sequence[str] = (),
+    public: Sequence[str] = (),
     **arguments: Unpack[ComposeKeywords],
 ) -> Path:
     """Write a run as a Docker Compose project, which anyone starts with ``docker compose up``.
@@ -81,13 +97,17 @@ def compose(
     and **all private inputs** as ``scenario.toml``. A second call replaces these files, unless one has been
     edited. It needs the extra ``compose``.
 
+    A text of eight or more characters that is no literal in your source may be a key. If your code, its
+    rules or its inputs hold one, it goes to ``secrets/values.json``, which Git ignores.
+
     Args:
         source, agent: as for ``run``.
         out: the project's folder.
         page: whether the project serves the live page.
         trace: as for ``run``, but on by default if the scenario allows it.
         requirements: further lines for the images' ``requirements.txt``, such as ``["pandas>=2.2"]``. Each
-            replaces the pin that the package of its name would get.
+            replaces the copy or the pin that the package of its name would get.
+        public: the variables whose texts may be handed out, such as ``["TOWN", "rules.town", "private"]``.
         **arguments: the keywords of ``run`` that describe the problem, except ``always``; also ``hosts``,
             which is the number of containers for the agents, and ``warn``.
 
@@ -116,12 +136,14 @@ def compose(
         raise UserError(f"page: got {page!r:.100}; expected True or False")
     if not (isinstance(requirements, list | tuple) and all(isinstance(line, str) for line in requirements)):
         raise UserError('requirements: expected a list of lines for pip, such as ["pandas>=2.2"]')
+    if not (isinstance(public, list | tuple) and all(isinstance(name, str) for name in public)):
+        raise UserError('public: expected a list of the names of variables, such as ["TOWN"]')
     loaded, options = api.load_call("compose", source, {"agent": agent, "trace": trace, **given})
     flags = ["--page"] if page else []
     if options.hosts is not None:
         flags.append(f"--hosts={options.hosts}")
     warn = skip_ignored(loaded, options.warn)
-    call = {"source": source, "requirements": requirements, **given}
+    call = {"source": source, "requirements": requirements, "public": public, **given}
     write_hand_out(loaded, loaded.text, Path(out), flags, warn, call)
     return Path(out)
 
@@ -134,36 +156,63 @@ def write_hand_out(
     Args:
         stated: the scenario's text without defaults, which is preferred if it means the same.
         flags: further options of ``vicinal compose``.
-        arguments: those of the call, if there was one.
+        arguments: those of the call, or the command's ``public``.
     """
     if (out / "meta.json").exists() or (out.exists() and not out.is_dir()):
         raise UserError(f"{out}: is a file or a run's folder; choose another {spell_option('out')}")
     code = _collect_code(loaded, _prepare_sections(loaded, stated, out), out, arguments)
     notices = code.notices
-    scenario, text = format_scenario(code.sections, describe_arrows(loaded))
-    if variable := find_environment_variable(text):
-        problem = f"{scenario} holds the text of the environment variable {variable}, which may be a key"
-        notices.append(Notice("interpreted-input", problem))
+    secrets = code.secrets
+    secrets.allow(_read_written_scenario(stated, arguments.get("source")))
+    sections = hold_back_in_scenario(code.sections, _list_data_places(loaded, code, arguments), secrets)
+    notices += describe_secrets(secrets)
+    scenario, text = format_scenario(sections, describe_arrows(loaded))
     files = code.files | {scenario: text.encode()}
     with explain_array_errors():
         files |= {name: file.read_bytes() for name, file in loaded.array_files.items()}
     pins = []
     if not any(flag.startswith(("--requirements", "--build", "--images")) for flag in flags):
         flags = [*flags, "--with-dockerfile"]
-        if pins := pin_packages(code.imports, arguments.get("requirements", ())):
+        if pins := choose_packages(code.imports, arguments.get("requirements", ())).requirements:
             files[_REQUIREMENTS] = "".join(f"{pin}\n" for pin in pins).encode()
             flags.append(f"--requirements={out / _REQUIREMENTS}")
         sentences = [*describe_pins(pins), *describe_replaced_forks(pins)]
         notices += [Notice("interpreted-input", sentence) for sentence in sentences]
-    files[README] = _format_readme(loaded, out, list(files), pins, has_page="--page" in flags).encode()
+    readme = _format_readme(loaded, out, list(files), pins, list(secrets.values), has_page="--page" in flags)
+    files[README] = readme.encode()
     try:
-        with replace_files(out, files):
+        with replace_files(out, files), replace_secret_values(out, secrets.values):
             notices += _generate_project(out / scenario, flags)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None
     for notice in notices:
         warn(notice)
     sys.stdout.write(_format_summary(loaded, out, list(files), has_page="--page" in flags))
+
+
+def _read_written_scenario(stated: str, source: object) -> dict[str, Any]:
+    """Return the sections of a scenario that the user has written in TOML, whose texts are literals too."""
+    if isinstance(source, str | os.PathLike) and Path(source).suffix == ".toml" and os.path.isfile(source):
+        stated = Path(source).read_text("utf-8", "replace")
+    try:
+        return tomllib.loads(stated.lstrip("\ufeff"))
+    except tomllib.TOMLDecodeError:  # vicinal has written it, as JSON
+        return {}
+
+
+def _list_data_places(
+    loaded: LoadedScenario, code: ProjectCode, arguments: Mapping[str, Any]
+) -> dict[str, str]:
+    """Return the keys of the scenario that hold data for the user's code, and what the user calls each.
+
+    A bundled mechanism has no use for a key.
+    """
+    if loaded._runs_function:
+        return _DATA_OF_FUNCTIONS
+    if not code.files:
+        return {}
+    rules = {f"mechanism.{key}": f"rules.{key}" for key in arguments.get("rules") or ()}
+    return rules | {"environment.values": "private"}
 
 
 def _prepare_sections(loaded: LoadedScenario, stated: str, out: Path) -> dict[str, Any]:
@@ -181,18 +230,19 @@ def _collect_code(
     """Return the code, with the script's ``expected`` function in place of its answer if that is possible."""
     tables = [arguments.get(name) for name in ("private", "utilities")]
     tables = [table for table in tables if not (isinstance(table, str | None) or callable(table))]
+    public = arguments.get("public", ())
     if not is_local_function(expected := arguments.get("expected")):
-        return collect_code(loaded, sections, out, tables)
+        return collect_code(loaded, sections, out, tables, SecretTexts(public))
     if expects_graph(arguments, arguments["source"]):
         reason = "a scenario's function gets the agents' inputs, not the graph"
     else:
         mechanism = sections["mechanism"] | {"expected": assign_import_path(expected)}
         try:
-            return collect_code(loaded, sections | {"mechanism": mechanism}, out, tables)
+            return collect_code(loaded, sections | {"mechanism": mechanism}, out, tables, SecretTexts(public))
         except UserError as error:
             reason = str(error)
     text = f"the scenario holds the answer of expected=, which will not follow edits, because {reason}"
-    code = collect_code(loaded, sections, out, tables)
+    code = collect_code(loaded, sections, out, tables, SecretTexts(public))
     code.notices.append(Notice("interpreted-input", text))
     return code
 
@@ -231,7 +281,7 @@ def _format_summary(loaded: LoadedScenario, out: Path, files: Sequence[str], *, 
     names = sorted({name.partition("/")[0] + "/" if name in loaded.array_files else name for name in files})
     lines = [
         f"{out}: {_describe_privacy(loaded)}",
-        f"it holds {', '.join(names)}, Docker's files and a copy of vicinal",
+        f"it holds {', '.join(names)}, Docker's files and {describe_copies(out)}",
         f"start it with: cd {shlex.quote(out.as_posix())} && docker compose up",
     ]
     if has_page:
@@ -243,12 +293,22 @@ def _format_summary(loaded: LoadedScenario, out: Path, files: Sequence[str], *, 
 
 
 def _format_readme(
-    loaded: LoadedScenario, out: Path, files: Sequence[str], pins: Sequence[str], *, has_page: bool
+    loaded: LoadedScenario,
+    out: Path,
+    files: Sequence[str],
+    pins: Sequence[str],
+    secrets: Sequence[str],
+    *,
+    has_page: bool,
 ) -> str:
+    needs = "only Docker"
+    if secrets:
+        names = format_name_list([f"`{name}`" for name in secrets])
+        needs = f"Docker, and from its author the file `{SECRET_VALUES_FILE}` with the text of {names}"
     edited = ", ".join(f"`{name}`" for name in files if name.endswith(".py") or name.startswith("scenario."))
     paragraphs = [
         f"# {out.resolve().name}",
-        f"This is {_describe_privacy(loaded)}. It needs only Docker:",
+        f"This is {_describe_privacy(loaded)}. It needs {needs}:",
         f"    docker compose up\n    {_DOWN}",
         "The first start builds the images, which takes a few minutes. Each run is stored in `runs/`.",
         *describe_git_need(pins),

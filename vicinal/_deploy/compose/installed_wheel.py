@@ -1,7 +1,7 @@
-"""Pack the running installation of vicinal into a wheel, so that an image gets exactly the same code.
+"""Pack vicinal and pure packages into wheels from their installed files, so that an image gets the same code.
 
-vicinal is on no package index, and the URL that it was installed from may hold a password. The wheel
-therefore takes the installed files, and of the metadata only what the original wheel had.
+Nothing tells from which index a package came, and on another its name may be someone else's. The URL that it
+was installed from may hold a password, so a wheel takes of the metadata only what the original had.
 """
 
 import base64
@@ -9,8 +9,12 @@ import csv
 import hashlib
 import io
 import os
+import re
+import sys
+import sysconfig
 import zipfile
-from importlib.metadata import distribution
+from collections.abc import Collection
+from importlib.metadata import Distribution, PackagePath, distribution
 from pathlib import Path
 
 _PACKAGE = Path(__file__).parents[2]
@@ -20,21 +24,68 @@ _SUFFIXES = frozenset((".py", ".typed", ".toml", ".txt", ".sh", ".html", ".css",
 _NAMES_WITHOUT_SUFFIX = frozenset(("Dockerfile",))
 _WHEEL_METADATA = b"Wheel-Version: 1.0\nGenerator: vicinal\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 
+# The name of a copy has a build tag, which tells it from a wheel that the user has put beside it.
+COPY_SUFFIX = "-0copy-py3-none-any.whl"
+_LICENCE_NAMES = ("licen", "copying", "notice")
+_COMPILED_SUFFIXES = (".so", ".pyd", ".dylib", ".dll")
+_URL_OF_REQUIREMENT = re.compile(r"^(Requires-Dist:[^@;\n]*)@ *\S+", re.MULTILINE)
+
 
 def pack_installed_vicinal() -> tuple[str, bytes]:
     """Return the file name and the content of the wheel. The same installation gives the same bytes."""
-    name = f"vicinal-{distribution('vicinal').version}"
-    files = _read_package()
-    files |= {f"{name}.dist-info/{file}": content for file, content in _read_metadata().items()}
+    installed = distribution("vicinal")
+    name = f"vicinal-{installed.version}"
+    return f"{name}-py3-none-any.whl", _pack_wheel(name, installed, _read_package())
+
+
+def is_pure(installed: Distribution) -> bool:
+    """Return whether a package has a list of its files, and these work on any system."""
+    if installed.read_text("RECORD") is None:
+        return False
+    if tags := re.findall(r"^Tag: *(\S+)", installed.read_text("WHEEL") or "", re.MULTILINE):
+        return all(tag.endswith("-none-any") for tag in tags)
+    return not any(path.suffix in _COMPILED_SUFFIXES for path in installed.files or ())
+
+
+def pack_installed_package(installed: Distribution) -> tuple[str, bytes]:
+    """Do as ``pack_installed_vicinal`` for a pure package."""
+    name = f"{re.sub(r'[-_.]+', '_', installed.name).lower()}-{installed.version.replace('-', '_')}"
+    places = {path: _place_in_wheel(path, name) for path in sorted(installed.files or ())}
+    files = {place: path.read_binary() for path, place in places.items() if place}
+    programs = {
+        place for path, place in places.items() if place and os.stat(str(path.locate())).st_mode & 0o100
+    }
+    return f"{name}{COPY_SUFFIX}", _pack_wheel(name, installed, files, programs)
+
+
+def _place_in_wheel(path: PackagePath, name: str) -> str | None:
+    """Return an installed file's name in its package's wheel, or None if an installer has made it."""
+    if "__pycache__" in path.parts or path.parts[0].endswith(".dist-info"):
+        return None
+    if path.parts[0] != ".." and not path.is_absolute():
+        return path.as_posix()
+    file, prefix = Path(str(path.locate())).resolve(), Path(sys.prefix).resolve()
+    if file.parent == Path(sysconfig.get_path("scripts")).resolve() or not file.is_relative_to(prefix):
+        return None
+    return f"{name}.data/data/{file.relative_to(prefix).as_posix()}"
+
+
+def _pack_wheel(
+    name: str, installed: Distribution, package: dict[str, bytes], programs: Collection[str] = ()
+) -> bytes:
+    """Return a wheel of these files and a package's metadata. ``programs`` names the executable files."""
+    files = package | {
+        f"{name}.dist-info/{file}": content for file, content in _read_metadata(installed).items()
+    }
     record = f"{name}.dist-info/RECORD"
     files[record] = _list_hashes(files, record)
     wheel = io.BytesIO()
     with zipfile.ZipFile(wheel, "w") as archive:
         for file, content in files.items():
             entry = zipfile.ZipInfo(file)  # its date is fixed
-            entry.external_attr = 0o644 << 16
+            entry.external_attr = (0o100755 if file in programs else 0o644) << 16
             archive.writestr(entry, content, zipfile.ZIP_DEFLATED)
-    return f"{name}-py3-none-any.whl", wheel.getvalue()
+    return wheel.getvalue()
 
 
 def _read_package() -> dict[str, bytes]:
@@ -54,12 +105,14 @@ def _is_package_folder(folder: Path) -> bool:
     return not (is_project or is_hidden)
 
 
-def _read_metadata() -> dict[str, bytes]:
+def _read_metadata(installed: Distribution) -> dict[str, bytes]:
     """Return the files of the ``.dist-info`` folder, without those that an installer has added."""
-    installed = distribution("vicinal")
-    files = {name: (installed.read_text(name) or "").encode() for name in ("METADATA", "entry_points.txt")}
+    files = {
+        "METADATA": _URL_OF_REQUIREMENT.sub(r"\1", installed.read_text("METADATA") or "").encode(),
+        "entry_points.txt": (installed.read_text("entry_points.txt") or "").encode(),
+    }
     for path in sorted(installed.files or ()):
-        if path.parts[0].endswith(".dist-info") and path.parts[1] == "licenses":
+        if path.parts[0].endswith(".dist-info") and path.parts[1].lower().startswith(_LICENCE_NAMES):
             files["/".join(path.parts[1:])] = path.read_binary()
     return files | {"WHEEL": _WHEEL_METADATA}
 

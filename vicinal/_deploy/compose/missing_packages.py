@@ -8,42 +8,32 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from importlib import metadata
 from pathlib import Path
 
-from vicinal._base.spelling import choose_spelling
-
 _AGENT_REQUIREMENTS = Path(__file__).with_name("image") / "requirements-agent.txt"
 _PACKAGE_NAME = re.compile(r"[A-Za-z0-9][\w.-]*")
 _URL = re.compile(r"[\w+]+://")
 _ONLY_FOR_EXTRA = re.compile(r";.*\bextra\b")
 
 
-def warn_of_missing_packages(
-    imports: Mapping[str, Path], requirements: str, warn: Callable[[str], None]
-) -> None:
-    """Warn of each imported package that is installed here, but will not be in the agents' image.
+def warn_of_missing_packages(imports: Mapping[str, Path], warn: Callable[[str], None]) -> None:
+    """Warn of each imported package that is installed here, but is not in the standard image for agents.
 
     This is no error, because the import may be in code that never runs in a container.
 
     Args:
         imports: module -> the user's file that imports it.
-        requirements: the user's requirements for the images, one on each line.
-        warn: called with each warning.
     """
-    for module, package in list_missing_packages(imports, requirements):
-        remedy = choose_spelling(
-            command=f"list {package} in a file and pass that as --requirements",
-            python=f"name {package} in requirements=, or for the command list {package} in a file",
-        )
+    for module, _ in list_missing_packages(imports):
         warn(
             f"{imports[module].name} imports {module}, which is not among the packages of the agents' image; "
-            f"if the run needs it, {remedy}"
+            "if the run needs it, pass --with-dockerfile"
         )
 
 
-def list_missing_packages(imports: Collection[str], requirements: str) -> list[tuple[str, str]]:
-    """Return each imported module that the agents' image will lack, with the package that has it here."""
+def list_missing_packages(imports: Collection[str]) -> list[tuple[str, str]]:
+    """Return each imported module that the agents' image lacks, with the package that has it here."""
     if not imports:
         return []
-    in_image = list_image_packages(requirements)
+    in_image = list_image_packages()
     providers = metadata.packages_distributions()
     missing: dict[str, str] = {}
     for module in sorted(imports):
@@ -56,10 +46,10 @@ def list_missing_packages(imports: Collection[str], requirements: str) -> list[t
     return [(module, package) for package, module in missing.items()]
 
 
-def list_image_packages(requirements: str = "") -> set[str]:
-    """Return the normalised names of the packages in the agents' image, given the user's requirements."""
-    lines = [*_AGENT_REQUIREMENTS.read_text("utf-8").splitlines(), *requirements.splitlines()]
-    packages, _ = find_dependencies(filter(None, map(read_package_name, lines)))
+def list_image_packages() -> set[str]:
+    """Return the normalised names of the packages in the agents' image."""
+    lines = _AGENT_REQUIREMENTS.read_text("utf-8").splitlines()
+    packages = _find_dependencies(filter(None, map(read_package_name, lines)))
     return {"vicinal", *packages}
 
 
@@ -84,19 +74,14 @@ def read_package_name(requirement: str) -> str | None:
     return normalise_name(match[0]) if match else None
 
 
-def find_dependencies(packages: Iterable[str]) -> tuple[list[str], set[str]]:
-    """Return some packages with all that they depend on, and those for which a dependent gives a URL."""
+def _find_dependencies(packages: Iterable[str]) -> list[str]:
+    """Return some packages with all that they depend on."""
     found = list(map(normalise_name, packages))
-    with_url = set()
     for package in found:
-        for line in _list_installed_dependencies(package):
-            if (name := read_package_name(line)) is None:
-                continue
+        for name in filter(None, map(read_package_name, _list_installed_dependencies(package))):
             if name not in found:
                 found.append(name)
-            if "@" in line:
-                with_url.add(name)
-    return found, with_url
+    return found
 
 
 def _list_installed_dependencies(package: str) -> list[str]:

@@ -1,15 +1,18 @@
-"""Choose the requirements that give a project's images the packages which are installed here."""
+"""Choose how a project's images get the packages that are installed here: as copies, or by requirements."""
 
 import json
+import re
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 from importlib import metadata
-from typing import Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
 from vicinal._base.spelling import choose_spelling
+from vicinal._deploy.compose.installed_wheel import is_pure
 from vicinal._deploy.compose.missing_packages import (
-    find_dependencies,
     list_image_packages,
     list_missing_packages,
     normalise_name,
@@ -17,32 +20,105 @@ from vicinal._deploy.compose.missing_packages import (
 )
 from vicinal.errors import UserError
 
+if TYPE_CHECKING:
+    from packaging.requirements import Requirement
 
-def pin_packages(imports: Sequence[str], stated: Sequence[str]) -> list[str]:
-    """Return the user's requirements, and one for each other package that these imports need.
+_IMAGE_PINS = Path(__file__).with_name("image") / "constraints.txt"
+_IMAGE_PLATFORM = {"sys_platform": "linux", "platform_system": "Linux", "os_name": "posix"}
 
-    A package that was installed from a URL is never left to an index, where its name may be someone else's.
-    That also holds for one that such a package depends on. What a package of an index needs is on that index.
+
+@dataclass(frozen=True, slots=True)
+class ImagePackages:
+    """What the images get in addition to their own packages.
+
+    Attributes:
+        copies: the pure packages, which are copied from their installed files.
+        requirements: a pin for each other package, and then the user's own lines.
+    """
+
+    copies: list[metadata.Distribution]
+    requirements: list[str]
+
+
+def choose_packages(imports: Sequence[str], stated: Sequence[str]) -> ImagePackages:
+    """Return the packages that these imports need, and all that those require. ``stated`` replaces any.
+
+    What a package from an index requires is on that index, so pip finds it there.
 
     Raises:
-        UserError: if a build could not fetch or install such a package.
+        UserError: if a package can neither be copied, nor be fetched by a build.
     """
-    imported = [package for _, package in list_missing_packages(imports, "")]
-    from_urls = list(filter(_read_origin, imported))
-    replaced = [package for package in from_urls if _is_stated(package, stated)]
+    if not (missing := list_missing_packages(imports)):
+        return ImagePackages([], [*stated])
+    from packaging.requirements import Requirement  # the agents' image lacks it
+
+    in_image = list_image_packages()
+    copies: dict[str, metadata.Distribution] = {}
+    pins: dict[str, str] = {}
+    given_by_url: set[str] = set()
+    needs = [Requirement(package) for _, package in missing]
+    for need in needs:  # the list grows
+        name = normalise_name(need.name)
+        if (installed := _find_installed(name)) is None:
+            if need.marker is not None and not need.marker.evaluate() and not _is_stated(name, stated):
+                pins[name] = f"{need.name}{need.specifier}"  # only Linux needs it
+            continue
+        is_stated = _is_stated(name, stated)
+        further = _list_needs(installed, need.extras, only_extras=name in in_image)
+        if name in in_image:
+            if not is_stated and not _fits_image(need):
+                pins[name] = _pin_by_name(installed)
+        elif not is_stated and is_pure(installed) and not _is_editable(name):
+            copies[name] = installed
+        elif (origin := _read_origin(name)) is None:
+            further = []
+            if not is_stated:
+                pins[name] = _pin_by_name(installed, need.extras)
+        elif not is_stated:
+            pins[name] = _pin_origin(installed.name, origin)
+            given_by_url.update(normalise_name(x.name) for x in further if x.url)
+        needs += [x for x in further if x not in needs]
     # pip refuses a second URL for a package, so one that a dependent gives stands alone.
-    _, with_url = find_dependencies([package for package in from_urls if package not in replaced])
-    settled = list_image_packages() | with_url
-    pins = []
-    for package in imported:
-        if normalise_name(package) not in settled and not _is_stated(package, stated):
-            settled.add(normalise_name(package))
-            # PyPI has no local versions such as 2.5.0+cpu.
-            pins.append(_pin_origin(package) or f"{package}=={metadata.version(package).partition('+')[0]}")
-    needed, with_url = find_dependencies(from_urls)
-    unsettled = [package for package in needed if package not in settled | with_url]
-    further = [_pin_origin(package) for package in unsettled if not _is_stated(package, stated)]
-    return [*pins, *filter(None, further), *stated]
+    kept = [pin for name, pin in pins.items() if name not in given_by_url]
+    return ImagePackages(list(copies.values()), [*kept, *stated])
+
+
+def _find_installed(package: str) -> metadata.Distribution | None:
+    return next(iter(metadata.distributions(name=package)), None)
+
+
+def _list_needs(
+    installed: metadata.Distribution, extras: set[str], *, only_extras: bool
+) -> list[Requirement]:
+    """Return what a package with these extras requires in an image, or only what the extras add."""
+    from packaging.requirements import Requirement
+
+    def applies(need: Requirement, extra: str) -> bool:
+        return need.marker is None or need.marker.evaluate({**_IMAGE_PLATFORM, "extra": extra})
+
+    needs = list(map(Requirement, installed.requires or ()))
+    basic = [need for need in needs if applies(need, "")]
+    added = [need for need in needs if need not in basic and any(applies(need, x) for x in extras)]
+    for need in added:
+        need.marker = None  # it has been evaluated, with its extra
+    return added if only_extras else basic + added
+
+
+def _fits_image(need: Requirement) -> bool:
+    """Return whether the image's version of one of its own packages meets a requirement."""
+    pins = re.findall(r"^([\w.-]+)==([^\s;]+)", _IMAGE_PINS.read_text("utf-8"), re.MULTILINE)
+    return all(x in need.specifier for name, x in pins if normalise_name(name) == normalise_name(need.name))
+
+
+def _pin_by_name(installed: metadata.Distribution, extras: Collection[str] = ()) -> str:
+    listed = f"[{','.join(sorted(extras))}]" if extras else ""
+    # PyPI has no local versions such as 2.5.0+cpu.
+    return f"{installed.name}{listed}=={installed.version.partition('+')[0]}"
+
+
+def _is_editable(package: str) -> bool:
+    """Return whether a package's installed files only point to its source."""
+    return bool((_read_origin(package) or {}).get("dir_info", {}).get("editable"))
 
 
 def _is_stated(package: str, stated: Sequence[str]) -> bool:
@@ -66,7 +142,7 @@ def _locate_source(url: str) -> tuple[str | None, str, list[str] | None]:
 
 def _read_origin(package: str) -> dict[str, Any] | None:
     """Return the record of the URL from which a package was installed, or None if it is from an index."""
-    distribution = next(iter(metadata.distributions(name=package)), None)
+    distribution = _find_installed(package)
     if distribution is None or (text := distribution.read_text("direct_url.json")) is None:
         return None
     if (distribution.read_text("INSTALLER") or "").strip() == "conda":  # it names the folder of its build
@@ -74,10 +150,8 @@ def _read_origin(package: str) -> dict[str, Any] | None:
     return dict(json.loads(text))
 
 
-def _pin_origin(package: str) -> str | None:
-    """Return a requirement with the URL from which a package was installed, or None if it has none."""
-    if (origin := _read_origin(package)) is None:
-        return None
+def _pin_origin(package: str, origin: dict[str, Any]) -> str:
+    """Return a requirement with the URL from which a package was installed."""
     parts = urlsplit(origin["url"])
     url = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
     if parts.scheme not in ("https", "http") or parts.query:  # a query may hold a token
@@ -86,9 +160,9 @@ def _pin_origin(package: str) -> str | None:
             python=f'pass requirements=["{package} @ https://..."], or ["{package}"]',
         )
         raise UserError(
-            f"{package} was installed from {url}, which the build of the images cannot fetch, and on PyPI "
-            f"that name may be someone else's; {remedy} if the package on PyPI is the right one, or put its "
-            "modules beside your script"
+            f"{package} is {'editable' if _is_editable(package) else 'compiled'}, so it cannot be copied. It "
+            f"was installed from {url}, which the build of the images cannot fetch, and on PyPI that name "
+            f"may be someone else's; {remedy} if the package on PyPI is the right one"
         )
     platform = parts.path.removesuffix(".whl").rpartition("-")[2]
     if parts.path.endswith(".whl") and platform.startswith(("macosx", "win")):

@@ -15,6 +15,7 @@ from vicinal._deploy.compose import build_context, self_contained, setup_setting
 from vicinal._deploy.compose.build_context import BuildContext
 from vicinal._deploy.compose.certificates import CertificateAuthority
 from vicinal._deploy.compose.missing_packages import warn_of_missing_packages
+from vicinal._deploy.compose.pins import ImagePackages, choose_packages, describe_pins
 from vicinal._deploy.compose.plan import (
     BROKER,
     CLUSTER_SERVERS,
@@ -35,6 +36,8 @@ from vicinal._deploy.secrets_folder import refuse_foreign_secrets, replace_secre
 from vicinal._results.judge import precheck
 from vicinal._results.record.run_files import directory
 from vicinal.errors import UserError
+from vicinal.node._user_code.source_files import is_bundled
+from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner._launch.hosts.host_groups import warn_of_fallback
 
 if TYPE_CHECKING:
@@ -137,9 +140,9 @@ def write_project(
             written.
     """
     out = wishes.out
-    plan = _validate_and_plan(loaded, wishes, warn)
-    context = _collect_build_context(wishes, warn)
-    _check_imports(loaded, wishes, context, warn)
+    packages = _choose_packages(loaded, wishes, warn)
+    plan = _validate_and_plan(loaded, wishes, packages, warn)
+    context = None if packages is None else BuildContext.collect(packages, out)
     run = directory.new_run_id(str(loaded.spec.name))
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
@@ -174,10 +177,10 @@ def write_self_contained_project(
         UserError: if the project cannot be written, or needs a feature that such projects lack.
     """
     out = options.out
+    packages = _choose_packages(loaded, options, warn)
     # Whoever gets the folder may be unable to write it again with `recovery.restart`.
-    plan = replace(_validate_and_plan(loaded, options, warn), restarts_by_hand=True)
-    context = _collect_build_context(options, warn)
-    _check_imports(loaded, options, context, warn)
+    plan = replace(_validate_and_plan(loaded, options, packages, warn), restarts_by_hand=True)
+    context = None if packages is None else BuildContext.collect(packages, out)
     if plan.guest or (plan.harm and plan.harm.broker):
         refused = choose_spelling(
             command="--guest or broker-kill faults; leave those out, or give the command a scenario's file, "
@@ -290,9 +293,11 @@ def _is_self_contained(out: Path) -> bool:
     )
 
 
-def _validate_and_plan(loaded: LoadedScenario, options: ComposeOptions, warn: Warn) -> DeploymentPlan:
+def _validate_and_plan(
+    loaded: LoadedScenario, options: ComposeOptions, packages: ImagePackages | None, warn: Warn
+) -> DeploymentPlan:
     """Validate the options, and plan the deployment."""
-    adds_packages = options.requirements is not None
+    adds_packages = packages is not None and bool(packages.copies or packages.requirements)
     validate_for_containers(
         loaded, options.hosts, options.days, options.images, warn, adds_packages=adds_packages
     )
@@ -314,24 +319,24 @@ def _validate_and_plan(loaded: LoadedScenario, options: ComposeOptions, warn: Wa
     return plan
 
 
-def _collect_build_context(options: ComposeOptions, warn: Warn) -> BuildContext | None:
-    """Return the files from which the project builds its own images, or None if it does not."""
+def _choose_packages(loaded: LoadedScenario, options: ComposeOptions, warn: Warn) -> ImagePackages | None:
+    """Return the packages for the images that the project builds, or None if it builds none."""
     if not options.with_dockerfile and options.requirements is None:
+        if options.images == DEFAULT_IMAGE_PREFIX:  # the contents of the user's own images are unknown
+            warn_of_missing_packages(loaded._bundle.third_party_modules, warn)
         return None
     if options.checkout is not None:
         option = "--with-dockerfile" if options.with_dockerfile else "--requirements"
         raise UserError(f"--build {options.checkout}: {option} builds from the installed vicinal; omit one")
-    requirements = "" if options.requirements is None else read_requirements(options.requirements, warn)
-    return BuildContext.collect(requirements, options.out)
-
-
-def _check_imports(
-    loaded: LoadedScenario, options: ComposeOptions, context: BuildContext | None, warn: Warn
-) -> None:
-    """Warn of imports that the images lack. The contents of the user's own images are unknown."""
-    if context is not None or options.images == DEFAULT_IMAGE_PREFIX:
-        requirements = "" if context is None else context.files["requirements.txt"].decode()
-        warn_of_missing_packages(loaded._bundle.third_party_modules, requirements, warn)
+    stated = (
+        [] if options.requirements is None else read_requirements(options.requirements, warn).splitlines()
+    )
+    named = (path.partition(":")[0] for path in loaded._user_code_paths() if not is_bundled(path))
+    imports = [*loaded._bundle.third_party_modules, *(x for x in named if x not in loaded._bundle.modules)]
+    packages = choose_packages(imports, stated)
+    for sentence in describe_pins([line for line in packages.requirements if line not in stated]):
+        warn(sentence)
+    return packages
 
 
 def _build_document(
@@ -431,7 +436,8 @@ def _refuse_foreign_folders(out: Path) -> None:
     """Raise ``UserError`` if the user has their own ``secrets`` or ``runs``, whose owner would change."""
     if (out / "compose.yaml").exists():
         return
-    foreign = [out / "secrets"] if (out / "secrets").exists() else []
+    has_own_secrets = (out / "secrets").exists() and not (out / SECRET_VALUES_FILE).exists()
+    foreign = [out / "secrets"] if has_own_secrets else []
     runs = out / "runs"
     if runs.is_dir():
         foreign += [entry for entry in sorted(runs.glob("[!.]*")) if not _is_run_output(entry)]

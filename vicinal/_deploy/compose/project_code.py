@@ -14,6 +14,7 @@ from vicinal._base.user_errors import as_user_error
 from vicinal._caller.scripts import surroundings
 from vicinal._caller.scripts.fresh_import import require_equal_import
 from vicinal._caller.scripts.main_guard import is_script_unguarded
+from vicinal._caller.scripts.secret_texts import read_secrets_of_code
 from vicinal._caller.scripts.source_module import USE_MODULE, ModuleWriter
 from vicinal._caller.threads.caller import list_waiting_imports
 from vicinal.errors import UserError
@@ -24,9 +25,11 @@ from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
 from vicinal.node.protocol.imports import ask_for_guard, import_object
+from vicinal.node.secret_values import SECRET_VALUES_FILE, format_secret_values
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
 if TYPE_CHECKING:
+    from vicinal._caller.scripts.secret_texts import SecretTexts
     from vicinal.topologies import LoadedScenario
 
 _HEADER = '"""The code of the agents. Each `docker compose up` runs it with your latest edits."""'
@@ -41,22 +44,29 @@ class ProjectCode:
         sections: the scenario, which names the written module in place of the script.
         files: that module, and the user's modules and data files, by name.
         imports: the modules that these need from other packages.
+        secrets: the texts that the written module reads, because it must not hold them.
     """
 
     sections: dict[str, Any]
+    secrets: SecretTexts
     files: dict[str, bytes] = field(default_factory=dict)
     imports: list[str] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
 
 
 def collect_code(
-    loaded: LoadedScenario, sections: dict[str, Any], out: Path, input_tables: Sequence[object]
+    loaded: LoadedScenario,
+    sections: dict[str, Any],
+    out: Path,
+    input_tables: Sequence[object],
+    secrets: SecretTexts,
 ) -> ProjectCode:
     """Return the code that a scenario's sections name, after comparing an import of it with the live objects.
 
     Args:
         out: the project's folder.
         input_tables: the tables of all agents' private inputs, which the code must not reach.
+        secrets: takes the texts that must not be handed out.
     Raises:
         UserError: naming what cannot be written, and the cure.
     """
@@ -66,7 +76,9 @@ def collect_code(
     functions = [path for path in objects if path not in classes]
     _refuse_all_inputs(AgentCode(functions, list(classes.values())), input_tables)
 
-    writer = ModuleWriter(objects.values())
+    secrets.keep(read_secrets_of_code(loaded._bundle))
+    secrets.allow([*loaded.nodes, *loaded.nodes.values()])
+    writer = ModuleWriter(objects.values(), secrets)
     renamed = _rename_script_paths(sections, module, writer)
     foreign = FOREIGN if loaded._runs_function else []
     if foreign or any(path.startswith(SCRIPT_PREFIX) for path in classes):
@@ -82,14 +94,21 @@ def collect_code(
     variables = imported | dict(_list_module_variables(reached, bundle))
     variables |= {f"{module}:{name}": value for name, value in writer.values.items()}
     if variables:
-        require_equal_import(files, variables, module)
+        require_equal_import(
+            files | {SECRET_VALUES_FILE: format_secret_values(secrets.values)}, variables, module
+        )
 
     if names := ", ".join(writer.written_variables):
         notices.append(Notice("interpreted-input", f"{module}.py states the present value of {names}"))
     code = b"\n".join(bundle.contents.values()).decode(errors="replace")
     notices += surroundings.describe_lost_settings(bundle.imports, code)
     notices += _describe_copied_inputs(bundle, input_tables)
-    return ProjectCode(renamed, files, _list_needed_packages(bundle, imported), list(dict.fromkeys(notices)))
+    # These texts are handed out anyway, so the scenario may repeat them.
+    secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
+    secrets.allow([*loaded._user_code_paths(), *(f"{module}:{name}" for name in writer.values)])
+    return ProjectCode(
+        renamed, secrets, files, _list_needed_packages(bundle, imported), list(dict.fromkeys(notices))
+    )
 
 
 def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 README = "README.md"
-_DIGESTS_FILE = ".written.json"  # the digest of each file as it was written
+DIGESTS_FILE = ".written.json"  # the digest of each file as it was written
 # The command ``vicinal compose`` replaces these by itself.
 _GENERATED = ("compose.yaml", "mosquitto.conf", "play.sh", f"{CONTEXT_FOLDER}/{DOCKERFILE}")
 
@@ -50,12 +50,12 @@ def replace_files(out: Path, files: Mapping[str, bytes]) -> Iterator[None]:
                 folder.rmdir()
         raise
     written = digest_files(new | _read_files(out, [*_GENERATED, SETUP_FILE]))
-    (out / _DIGESTS_FILE).write_bytes(json.dumps(written, indent=1).encode() + b"\n")
+    (out / DIGESTS_FILE).write_bytes(json.dumps(written, indent=1).encode() + b"\n")
 
 
 def _read_digests(out: Path) -> dict[str, str]:
     try:
-        digests = dict(json.loads((out / _DIGESTS_FILE).read_bytes()))
+        digests = dict(json.loads((out / DIGESTS_FILE).read_bytes()))
     except FileNotFoundError, ValueError, TypeError:  # then no file counts as vicinal's
         return {}
     return {name: x for name, x in digests.items() if (out / name).resolve().is_relative_to(out.resolve())}

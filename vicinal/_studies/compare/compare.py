@@ -10,8 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Never
 
-import pyarrow as pa
-
 from vicinal._base.notice import reword
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.notices import is_ignored, log_notice
@@ -40,11 +38,11 @@ if TYPE_CHECKING:
     from vicinal.topologies._sections.overrides import Overrides
 
 _COLUMNS = {
-    "mechanism": pa.string(),
-    **dict.fromkeys(("welfare", "payments", "gini"), pa.float64()),
-    **dict.fromkeys(("rounds", "bytes"), pa.int64()),
-    "passed": pa.bool_(),
-    "reason": pa.string(),
+    "mechanism": "string",
+    **dict.fromkeys(("welfare", "payments", "gini"), "float64"),
+    **dict.fromkeys(("rounds", "bytes"), "int64"),
+    "passed": "bool",
+    "reason": "string",
 }
 # Maps each mechanism's label to the scenario that the mechanism will run, or to a message that explains why
 # the mechanism does not apply.
@@ -128,9 +126,11 @@ def compare(
     rows = comparison.run(out, lockstep=lockstep, gain=gain, progress=progress)
     if mechanisms is None:
         rows.sort(key=lambda row: "passed" not in row)  # those that apply come first
-    columns = _COLUMNS | ({"gain": pa.float64()} if gain else {})
+    import pyarrow as pa  # the agents' image lacks it
+
+    columns = _COLUMNS | ({"gain": "float64"} if gain else {})
     if any("rounds_without_waits" in row for row in rows):
-        columns["rounds_without_waits"] = pa.int64()
+        columns["rounds_without_waits"] = "int64"
     return arrow_to_frame(pa.Table.from_pylist(rows, pa.schema(columns)), chosen_library)
 
 

@@ -3,13 +3,13 @@
 import importlib
 from typing import TYPE_CHECKING, Any
 
-import pyarrow as pa
-
 from vicinal._show.data_frame import arrow_to_frame
 from vicinal._studies.sweep.options import AGENT_KEY
 from vicinal._studies.sweep.planning.grid_values import find_column_type, number_equal_labels, read_value
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from vicinal._studies.sweep.prepared_sweep import PreparedSweep
 
 
@@ -35,6 +35,8 @@ def from_frame(runs: Any) -> pa.Table:
         keys = names[names.index("cell") + 1 : names.index("seed")]
         columns = {key: runs[key].tolist() for key in keys if runs[key].dtype == object}
         runs = runs.assign(**{key: _label(x) for key, x in columns.items() if find_column_type(x) is None})
+    import pyarrow as pa
+
     return pa.table(runs)
 
 

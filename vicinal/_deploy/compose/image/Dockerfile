@@ -1,4 +1,4 @@
-# Written by `vicinal compose`. It builds two images from the copy of vicinal beside this file:
+# Written by `vicinal compose`. It builds two images from the copies of vicinal and your pure packages beside this file:
 #   agent     runs agents: an MQTT client, numerical libraries and the packages of requirements.txt
 #   recorder  also records and evaluates a run
 
@@ -16,15 +16,15 @@ RUN pip install --only-binary :all: -r constraints.txt
 
 # Your packages come last in both images, so that a change of requirements.txt reinstalls none of the above.
 FROM agent-dependencies AS agent-environment
-COPY vicinal-*.whl vicinal-version.txt requirements.txt ./
-# vicinal is installed first and pinned, so that a package that depends on it cannot fetch another. The versions in
-# requirements.txt take precedence over those in constraints.txt.
-RUN pip install --no-deps ./vicinal-*.whl \
+COPY *.whl vicinal-version.txt requirements.txt ./
+# The copies are installed first, and vicinal is pinned, so that a package that depends on it cannot fetch another. The
+# versions in requirements.txt take precedence over those in constraints.txt.
+RUN pip install --no-deps ./*.whl \
     && pip install --prefer-binary -r requirements.txt -c vicinal-version.txt
 
 FROM recorder-dependencies AS recorder-environment
-COPY vicinal-*.whl vicinal-version.txt requirements.txt ./
-RUN pip install --no-deps ./vicinal-*.whl \
+COPY *.whl vicinal-version.txt requirements.txt ./
+RUN pip install --no-deps ./*.whl \
     && pip install --prefer-binary -r requirements.txt -c vicinal-version.txt
 
 FROM ${VICINAL_PYTHON_IMAGE} AS base

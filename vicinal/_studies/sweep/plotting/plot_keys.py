@@ -5,8 +5,6 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-import pyarrow as pa
-
 from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import log_notice
 from vicinal._studies.sweep.options import (
@@ -23,6 +21,8 @@ from vicinal._studies.sweep.running.recorded_columns import is_curve_column
 from vicinal.errors import UserError
 
 if TYPE_CHECKING:
+    import pyarrow as pa
+
     from vicinal._studies.sweep.running.cell import MetricsRow
 
 # The columns other than curves that may follow ``error``. All but the first do so only up to version 0.20.
@@ -58,6 +58,8 @@ def list_own_metrics(table: pa.Table) -> list[str]:
 
 def _is_compound(kind: pa.DataType) -> bool:
     """Return whether a column's values are lists or dicts, as the intervals of ``pandas.cut`` are."""
+    import pyarrow as pa
+
     if pa.types.is_dictionary(kind):
         kind = kind.value_type
     return bool(pa.types.is_nested(getattr(kind, "storage_type", kind)))

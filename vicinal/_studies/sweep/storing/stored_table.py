@@ -3,8 +3,6 @@
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-import pyarrow as pa
-
 from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import log_notice
 from vicinal._results.record.measurements.arrow import nullable_column, open_with_checksums
@@ -21,6 +19,8 @@ from vicinal.errors import UserError
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+    import pyarrow as pa
 
 # These columns tell a run from any other, also from its repetition.
 _RUN_COLUMNS = ("cell", "hash", "cpu_seconds")
@@ -53,6 +53,8 @@ def _fill_kept(table: pa.Table) -> pa.Table:
     """Return a table with False in ``kept`` for the runs that raised, which have a gap up to version 0.20."""
     if "kept" not in table.column_names or not table["kept"].null_count:
         return table
+    import pyarrow as pa
+
     kept = nullable_column([bool(x) for x in table["kept"].to_pylist()], pa.bool_())
     return table.set_column(table.column_names.index("kept"), "kept", kept)
 

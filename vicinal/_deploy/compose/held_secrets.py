@@ -1,0 +1,97 @@
+"""Move the secrets in a project's scenario to ``secrets/values.json``, and write that file."""
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import choose_spelling, format_name_list
+from vicinal._deploy.compose.written_files import DIGESTS_FILE, replace_files
+from vicinal._deploy.project_writer import foreign_file_error
+from vicinal.node._arrays.references import is_reference
+from vicinal.node._user_code.nodes import KEYS_TAG, SET_TYPES
+from vicinal.node._user_code.typed_json import TUPLE_TAG, find_tag
+from vicinal.node.secret_values import (
+    SECRET_TAG,
+    SECRET_VALUES_FILE,
+    format_secret_values,
+)
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal._caller.scripts.secret_texts import SecretTexts
+
+
+def hold_back_in_scenario(sections: dict[str, Any], places: Mapping[str, str], secrets: SecretTexts) -> Any:
+    """Return a scenario with a reference in place of each secret among the user's data.
+
+    Args:
+        places: the dotted key of each part with such data -> the name by which the user knows it.
+    """
+
+    def visit(part: Any, path: str) -> Any:
+        if path in places:
+            return _hold_back_in_data(part, places[path], secrets, names_entries=True)
+        if isinstance(part, dict) and any(place.startswith(f"{path}.") for place in places):
+            return {key: visit(item, f"{path}.{key}") for key, item in part.items()}
+        return part
+
+    return {name: visit(section, name) for name, section in sections.items()}
+
+
+def _hold_back_in_data(part: Any, variable: str, secrets: SecretTexts, *, names_entries: bool = False) -> Any:
+    """Do so for data that ``pack_input`` has packed. With ``names_entries``, each entry is a variable."""
+    if isinstance(part, str):
+        name = secrets.hold_back(part, variable)
+        return part if name is None else {SECRET_TAG: name}
+    if isinstance(part, list | tuple):
+        return [_hold_back_in_data(item, variable, secrets) for item in part]
+    if not isinstance(part, dict) or is_reference(part):
+        return part
+    tag = find_tag(part)
+    if tag is not None and isinstance(part[tag], str):  # a number that JSON cannot hold
+        return part
+    if tag not in (None, TUPLE_TAG, *SET_TYPES):  # an object or a graph, whose class comes first
+        kind, *contents = part[tag]
+        return {tag: [kind, *_hold_back_in_data(contents, variable, secrets)]}
+    held = dict(part)
+    for key, item in part.items():
+        if key != KEYS_TAG:
+            name = f"{variable}.{key}" if names_entries and tag is None else variable
+            held[key] = _hold_back_in_data(item, name, secrets)
+    return held
+
+
+def describe_secrets(secrets: SecretTexts) -> list[str]:
+    """Return the notice that names the variables whose texts are held back, if there are any."""
+    if not (variables := list(secrets.variables)):
+        return []
+    declare = choose_spelling(command=f"--public {variables[0]}", python=f"public={variables[:1]}")
+    text = (
+        f"the text in {format_name_list(variables)} may be secret, so it is in {SECRET_VALUES_FILE}, which "
+        f"Git ignores and a clone needs; name what everyone may read, as in {declare}"
+    )
+    return [Notice("interpreted-input", text)]
+
+
+@contextlib.contextmanager
+def replace_secret_values(out: Path, values: Mapping[str, str]) -> Iterator[None]:
+    """Do as ``replace_files`` for the secrets. Their digest stays with them: it would confirm a guess."""
+    file = out / SECRET_VALUES_FILE
+    folder = file.parent
+    if not (values or (folder / DIGESTS_FILE).exists()):
+        yield
+        return
+    if folder.exists() and not (file.exists() or (out / "compose.yaml").exists()):
+        raise foreign_file_error(folder, "compose")
+    folder.mkdir(mode=0o700, exist_ok=True)
+    folder.chmod(0o700)
+    try:
+        with replace_files(folder, {file.name: format_secret_values(values)} if values else {}):
+            yield
+    finally:
+        if not file.exists():
+            (folder / DIGESTS_FILE).unlink(missing_ok=True)
+        if not any(folder.iterdir()):
+            folder.rmdir()
