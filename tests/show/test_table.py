@@ -75,7 +75,7 @@ def test_run_statistics_appear_in_their_rows():
     assert line(text, "taxes") == "✓ taxes 5.6e-07 sum of taxes; 2.5e-09 of total payments"
     assert line(text, "welfare") == "welfare 397.278398 2.5e-10 above the optimum, relative"
     assert line(text, "contraction") == (
-        "✓ contraction 0.992717 bound on the factor per round, maximum norm over all messages"
+        "contraction 0.992717 bound on the factor per round, maximum norm over all messages"
     )
     assert line(text, "observed") == "observed rate 0.9358 per round"
     assert "dropped" not in text

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
 from vicinal.mechanisms.network._protocol.contracts.link_sums import link_sums_from_table
 from vicinal.mechanisms.network._protocol.prices.best_response import (
     MAX_DEMAND_MULTIPLE,
@@ -174,3 +175,15 @@ def refund_power_sums(prices: Sequence[float], loads: Sequence[float]) -> tuple[
 def max_scaling_factor(link, demands):
     """Return the factor by which a unicast link lets these demands be multiplied (thesis equation 1.8)."""
     return link_sums_from_table(link, link.members[0], {i: (y, 0.0, 0.0) for i, y in demands.items()}).limit
+
+
+def largest_public_good_mismatch(contracts, amounts):
+    """Return the largest difference between the amounts of two agents that share a public good in the linear
+    mechanism, and so should get equal amounts.
+    """
+    spans = [
+        max(amounts[j] for j in contract.group.members) - min(amounts[j] for j in contract.group.members)
+        for contract in contracts.values()
+        if isinstance(contract, LinearContract) and contract.group is not None
+    ]
+    return max(spans, default=0.0)

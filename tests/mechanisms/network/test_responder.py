@@ -11,7 +11,7 @@ from tests.harness.network import Network
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.capacity_in_use import CapacityMonitor
 from tests.mechanisms.network.central_run import compute_final_taxes, run_centrally
-from tests.mechanisms.network.profiles import one_shot_regrets
+from tests.mechanisms.network.profiles import largest_public_good_mismatch, one_shot_regrets
 from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network._evaluation import outcome_measures
 from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
@@ -97,7 +97,7 @@ def distances(contracts, steps):
     for step in steps:
         x = {i: share.allocation for i, share in step.shares.items()}
         assert outcome_measures.worst_overload(contracts, x) == 0.0
-        assert outcome_measures.largest_public_good_mismatch(contracts, x) == 0.0
+        assert largest_public_good_mismatch(contracts, x) == 0.0
         off = max(abs(x[i] - best) for i, best in optimum.allocation.items())
         found.append(off / max(optimum.allocation.values()))
     return found

@@ -11,6 +11,7 @@ from tests.results.judge.oracles.comparing import AGENTS, assert_close, maximise
 from tests.runner.records import build_record
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
+from vicinal.mechanisms.network._evaluation import judge as network_judge
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
@@ -158,6 +159,12 @@ def test_flows(balance, sign):
     assert checks["efficiency"].flaw is not None
     assert (checks["proved gap"].verdict == "fail") == (sign < 0)
     assert_close(run.judge().imbalance, imbalance)
+
+
+def test_cvxpy_finds_a_poor_optimum_of_the_judge_of_flows(monkeypatch):
+    run, solve = play_flows(), network_judge.solve_optimum
+    monkeypatch.setattr(network_judge, "solve_optimum", lambda x: replace(solve(x), welfare=1.0))
+    assert run.verify()["central-solver"].verdict == "fail"
 
 
 @pytest.mark.parametrize(
