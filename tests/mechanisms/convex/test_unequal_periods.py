@@ -192,3 +192,28 @@ def test_vcg_payments_are_those_of_equal_periods(rule):
     cut, equal = (plan(agents, mechanism=mechanism, price_cap=2, **keys) for keys in ({}, {"hours": 0.25}))
     assert (len(cut.hours), cut.passed) == (3, True)
     assert cut.taxes == pytest.approx(equal.taxes, abs=1e-4)
+
+
+def late_meter(start, values):
+    return HOUSE | {
+        "power": pd.Series(values, pd.date_range(start, periods=len(values), freq="30min"), float)
+    }
+
+
+@pytest.mark.extended(only=["admm", "working-set"])
+@pytest.mark.parametrize("rule", ["newton", "admm", "working-set"])
+def test_a_limit_holds_in_every_second_beside_meters_whose_rows_begin_at_odd_seconds(rule):
+    values = [1, 4, 0, 3, 1]
+    meters = {f"at {second}": late_meter(f"2027-01-05 17:50:{second}", values) for second in (17, 18)}
+    result = plan({"car": CAR, **meters}, mechanism={"name": "clearing", "prices": rule})
+    assert result.passed
+    car = np.repeat(result.allocation["car"], np.rint(3600 * np.array(result.hours)).astype(int))
+    loads = sum(np.repeat(values, 1800)[600 - second :][:7200] for second in (17, 18))
+    assert (car + loads).max() <= 10 + 1e-4
+    assert (car + loads)[:3600] == pytest.approx(10, abs=1e-2)  # all room in the cheap hour is used
+
+
+def test_an_overload_in_the_first_seconds_is_found():
+    house = late_meter("2027-01-05 17:30:20", [11, 1, 1, 1, 1])
+    result = plan({"car": CAR, "house": house})
+    assert (result.status, result.overload) == ("infeasible", pytest.approx(20 / 3600, rel=1e-3))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.errors import invalid
-from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, STRICTEST
+from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, STRICTEST
 from vicinal.mechanisms.convex._scenario.stays import locate_stay
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.convex._scenario.periods import Periods
     from vicinal.mechanisms.convex._series.time_series import TimeSeries
 
-_MINUTE, _HOUR = 60_000, 3_600_000
+_SECOND, _MINUTE, _HOUR = 1000, 60_000, 3_600_000
 # Stays are rounded to this if the periods must be equal, or if they would add too many.
 _COARSE_STAY_STEP = 5 * _MINUTE
 # As many as a day has coarse steps, so that no fleet costs a day's plan more.
@@ -155,17 +155,24 @@ def _choose_grid(whole: Periods, leader: TimeSeries | None, rows: Mapping[str, A
 
 
 def _round_rows(key: str, series: TimeSeries, times: Array, grid: _Grid, start: float) -> Array:
-    """Return the cut for each of the ``times`` at which a row begins. That is the nearest one, but the bound
-    of a limit keeps the stricter of its two values for longer, so that it holds at every moment.
+    """Return the cut for each of the ``times`` at which a row begins.
+
+    That is the nearest one, unless a limit would then not hold at every moment. So the bound of a limit keeps
+    the stricter of its two values for longer. Any other power has no safe side, and changes to the second.
     """
     cuts = grid.round_to_nearest(times)
-    strictest = STRICTEST.get(key.rpartition(".")[2])
-    if strictest is None:
+    name = key.rpartition(".")[2]
+    if PROFILE_QUANTITIES[name] != "power":
         return cuts
+    seconds = replace(grid, step=math.gcd(grid.step, _SECOND))
     for k in np.flatnonzero(cuts != times):
         before, after = series.means([start + (times[k] + shift) / 1000 for shift in (-1, 0, 1)])
-        if before != after:
+        if before == after:
+            continue
+        if strictest := STRICTEST.get(name):
             cuts[k] = (grid.round_up if strictest([before, after]) == before else grid.round_down)(times[k])
+        else:
+            cuts[k] = seconds.round_to_nearest(times[k])
     return cuts
 
 
