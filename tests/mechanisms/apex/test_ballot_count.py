@@ -307,3 +307,61 @@ def test_the_option_sheet_also_names_the_table_of_capacities():
         shlex.split("assign trip.xlsx --capacity trip.xlsx --sheet Wishes --sheet Room")
     )
     assert decide_command.build_scenario(arguments).spec.environment.capacities == [2, 1]
+
+
+NUMBERED = ",First choice\n1,Lake\n2,Lake\n3,Lake\n4,Hill\n6,Hill\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "options"),
+    [
+        (f"Count{NUMBERED}", ""),
+        (f"Voters{NUMBERED}", ""),
+        ("Voters,Lake,Hill\n101,5,0\n102,5,0\n204,0,5\n", ""),
+        ("Mon,Tue,Count\nx,,1\nx,x,2\n,x,1\n", ""),
+        ("Mon,Tue,Votes\n1,0,1\n1,1,2\n0,1,1\n", ""),
+        ("Duke,Earl,Count\n1,2,3\n2,3,1\n3,1,2\n", "--cells ranks"),
+        ("Duke,Count,Earl\n9,5,2\n2,4,7\n", ""),
+    ],
+)
+def test_numbers_of_voters_sums_of_rows_and_scores_weigh_no_ballot_unasked(text, options):
+    with pytest.raises(UserError, match="may say how many people"):
+        load(text, options)
+
+
+def test_running_numbers_count_ballots_only_on_request():
+    assert tally(f"Note{NUMBERED}") == tally(f"N{NUMBERED}") == {"Lake": 3, "Hill": 2}
+    assert tally(f"Count{NUMBERED}", "--names none") == {"Lake": 6, "Hill": 10}
+
+
+@pytest.mark.parametrize("heading", ["Number", "People", "How many"])
+def test_a_tally_under_another_heading_is_not_taken_for_members(heading):
+    with pytest.raises(UserError, match='the heading "Count" if it does'):
+        load(f"{heading},Choice 1\n40,Lake\n3,Hill\n2,Hill\n")
+    assert tally("Number,Choice 1\n3,Hill\n40,Lake\n2,Hill\n") == {"Lake": 1, "Hill": 2}
+
+
+def test_an_alternative_called_count_is_not_dropped():
+    text = "Name,Duke,Earl,Count\nAda,1,2,5\nBen,2,3,4\n"
+    with pytest.raises(UserError, match="may be an alternative; expected --columns"):
+        load(text, "--names Name --cells scores")
+    assert tally(text, "--names Name --columns Duke Earl Count --cells scores")["Count"] == 9
+
+
+@pytest.mark.parametrize("headings", ["ID,Household ID", "Voter ID,Household ID", "Student ID,Member no."])
+def test_people_with_their_own_ids_may_share_another(headings):
+    assert tally(f"{headings},Choice 1\n1,7,Lake\n2,7,Lake\n3,9,Hill\n") == {"Lake": 2, "Hill": 1}
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "expected"),
+    [
+        ("X,Y,Z\nx,,x\n,x,x\nx,,\n", "", {"X": 2, "Y": 1, "Z": 2}),
+        ("Bench,M,N\nA,y,n\nB,y,y\n", "", {"M": 2, "N": 1}),
+        ("Bench,Lake,Hill\nA,Lake,\nB,,Hill\nC,Lake,\n", "--cells Lake=1,Hill=1", {"Lake": 2, "Hill": 1}),
+        ("Pupil,1,2\nAda,2,1\nBen,2,1\n", "--cells ranks", {"1": 0, "2": 2}),
+        ("Tenant,12,7\nAda,50,10\nBen,20,30\n", "", {"12": 70, "7": 40}),
+    ],
+)
+def test_alternatives_may_be_spelt_like_answers(text, options, expected):
+    assert tally(text, options) == expected

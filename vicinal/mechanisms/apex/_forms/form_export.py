@@ -36,7 +36,7 @@ _OWN_ADDRESS_HEADER = re.compile(
     r"|(adresse|indirizzo|endereço de) e-?mail|adresse de messagerie|(dirección de )?correo electrónico)\W*",
     re.I,
 )
-_PERSONAL_ID_HEADER = re.compile(r"voter|student|member|employee|user|person|household", re.I)
+_PERSONAL_ID_HEADER = re.compile(r"voter|student|member|employee|user|person", re.I)
 _COUNT_HEADER = re.compile(r"((number|no\.?|#) of )?(votes|voters|ballots)|((vote|ballot) )?counts?", re.I)
 _VOTER_NAME_HEADERS = (
     _AGENT_HEADER,
@@ -286,7 +286,8 @@ def _find_name_columns(responses: Responses, answers: Sequence[int]) -> tuple[in
         # As in Doodle's export, a repeated "Room no." beside the names is an answer, and no second response.
         identifier = [k for k in identifier if _are_all_different(others[k])]
     # A form's own numbers must not hide that a member has answered twice.
-    repeated = [k for k in identifier if not may_number_responses(header[k]) and _repeats_a_name(others[k])]
+    personal = [k for k in identifier if not may_number_responses(header[k])]
+    repeated = [k for k in personal[:1] if _repeats_a_name(others[k])]
     return tuple([*agent, *name, *repeated, *identifier, *distinct, *email][:1])
 
 

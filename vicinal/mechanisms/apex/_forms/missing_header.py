@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error
-from vicinal.mechanisms.apex._forms.cell_words import drop_blanks
+from vicinal.mechanisms.apex._forms.cell_words import drop_blanks, parse_approval_mark
 from vicinal.mechanisms.apex._forms.form_export import can_hold_preferences, table_error
 from vicinal.mechanisms.apex._forms.summary_rows import parse_numbers
 from vicinal.topologies._files.number_formats import possible_decimal_marks
@@ -17,13 +17,17 @@ if TYPE_CHECKING:
 
 # Further headings of a column of names, which no voter is called.
 _VOTERS_HEADER = re.compile(
-    r"(who|wer|qui)\b.*|.*name|nom(bre)?|flat|house(hold)?|family|team|group|judge|juror|player|ballot", re.I
+    r"(who|wer|qui)\b.*|.*name|nom(bre)?|initials|people|family|schüler|teilnehmer|mitarbeiter|mitglied"
+    r"|(flat|house(hold)?|desk|team|group|class|ballot|voter|student|member|participant|judge|juror|player"
+    r"|child|pupil|teacher|parent|resident|tenant|owner|guest|reviewer|taster|helper|volunteer|worker"
+    r"|applicant|attendee|delegate|customer|colleague|friend|mentor|mentee|user)s?",
+    re.I,
 )
 
 
 def require_header(responses: Responses, answers: Sequence[int]) -> None:
     """Raise ``Invalid`` if the headings of the columns ``answers`` look like the cells below them."""
-    if _has_plain_heading(responses, answers):
+    if _has_plain_heading(responses, answers) or _holds_ticked_boxes(responses, answers):
         return
     if (answer := _find_answer_in_header(responses, answers)) is not None:
         raise table_error(
@@ -43,6 +47,14 @@ def _has_plain_heading(responses: Responses, answers: Sequence[int]) -> bool:
     return any(_VOTERS_HEADER.fullmatch(name) or not can_hold_preferences(name, ()) for name in others)
 
 
+def _holds_ticked_boxes(responses: Responses, answers: Sequence[int]) -> bool:
+    """Does each column repeat its own heading in some rows and leave the others empty, as check boxes do?"""
+    headings = {responses.header[k] for k in answers} - {""}
+    return len(headings) == len(answers) > 1 and all(
+        set(responses.column(k)) == {responses.header[k], ""} for k in answers
+    )
+
+
 def _find_answer_in_header(responses: Responses, answers: Sequence[int]) -> str | None:
     """Return a heading that is a score like those below it, or a choice that somebody has made."""
     headings = drop_blanks(responses.header[k] for k in answers)
@@ -54,6 +66,11 @@ def _find_answer_in_header(responses: Responses, answers: Sequence[int]) -> str 
         )
     if 2 * len(scores) > len(cells):
         return None  # among scores, a word is a slip
+    if len(answers) > 1 and all(parse_approval_mark(cell) is not None for cell in cells):
+        # A ballot of a poll has only marks. The alternatives X and Y are spelt like two of them.
+        given = {cell.casefold() for cell in cells}
+        if not all(x.casefold() in given or (x[1:] and parse_approval_mark(x) is not None) for x in headings):
+            return None
     if len(answers) == 1 and not responses.selected:  # first choices that all differ pass for names
         headings += drop_blanks(responses.header[:1])
         cells += drop_blanks(responses.column(0))
