@@ -49,7 +49,15 @@ def test_both_remedies_for_a_first_edge_that_is_an_island_keep_a_lone_node():
     assert read_nodes(f"source target\n{island}{others}") == read_nodes(others + island) == nodes
 
 
-@pytest.mark.parametrize("row", ["shed,", "barn", "Exported on Monday"])
+@pytest.mark.parametrize(
+    "row", ["shed,", "barn", "Exported on Monday", "2", "EOF", "yard;shed", "yard-shed", "-----"]
+)
 def test_below_a_header_a_broken_edge_or_a_footnote_is_no_node(row):
     with pytest.raises(Invalid, match=r"line 3: an edge of .* that has no other end"):
         read_nodes(f"source,target\nbarn,yard\n{row}\nyard,gate\n")
+
+
+def test_below_a_header_a_number_is_a_node_only_after_an_edge():
+    assert read_nodes(f"source target\n{PATH}5\n") == [*"012345"]
+    with pytest.raises(Invalid, match="line 2: an edge of '5'"):
+        read_nodes(f"source target\n5\n{PATH}")
