@@ -21,7 +21,7 @@ READ_FIRST_ROW = """(box) => {
   const read = (cell, left) => {
     const { left: from, right: to } = cell.getBoundingClientRect();
     const shows = getComputedStyle(cell).color !== "rgba(0, 0, 0, 0)" && to > left && from < edges.right;
-    return shows ? [[cell.textContent, from > left - 3 && to < edges.right + 3]] : [];
+    return shows ? [[cell.textContent, from > left - 5 && to < edges.right + 5]] : [];
   };
   const { right } = name.getBoundingClientRect();
   return [...read(name, edges.left), ...cells.flatMap((cell) => read(cell, right))];

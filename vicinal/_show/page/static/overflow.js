@@ -2,7 +2,8 @@
 // @ts-check
 
 const BOXES = ".rows, .outcome, .by-period, .states";
-const SLACK = 2; // pixels of a cell's padding or border that may be out of sight
+const SLACK = 4; // pixels of a cell's padding or border that may be out of sight
+const MAX_CLIPPED_WIDTH = 0.85; // of the room beside the names
 
 /** Keep all boxes of the page marked, also those that come later. */
 export function markOverflow() {
@@ -61,8 +62,8 @@ function clipColumns(table, right) {
   const [names, ...columns] = [...table.rows[0].cells].map((cell) => cell.getBoundingClientRect());
   const isLeft = (/** @type {DOMRect} */ column) => column.left < names.right - SLACK;
   const isRight = (/** @type {DOMRect} */ column) => column.right > right + SLACK;
-  // A column that can never be wholly in sight must stay readable.
-  const isClipped = (/** @type {DOMRect} */ column) => (isLeft(column) || isRight(column)) && column.width <= right - names.right;
+  // A column that is hard to bring wholly into sight must stay readable.
+  const isClipped = (/** @type {DOMRect} */ column) => (isLeft(column) || isRight(column)) && column.width <= MAX_CLIPPED_WIDTH * (right - names.right);
   const clipped = columns.flatMap((column, k) => (isClipped(column) ? [k + 1] : []));
   if (clipped.length || table.querySelector(".clipped")) {
     for (const row of table.rows) {
