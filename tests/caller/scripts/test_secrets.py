@@ -1,5 +1,6 @@
 """Test that a text which may be a key is in no file that a Compose project hands out."""
 
+import importlib
 import json
 import re
 import shutil
@@ -146,3 +147,26 @@ def test_a_refused_project_leaves_no_secrets_behind(script):
     with pytest.raises(vicinal.UserError, match="hosts = 3"):
         vicinal.compose([(0, 1)], study.agent, out=OUT, hosts=3)
     assert not OUT.exists()
+
+
+MODULE = """
+import vicinal
+def agent(config):
+    yield vicinal.Say(1)
+    return len(config.rules["token"])
+def answer(inputs):
+    return 20
+"""
+
+
+def test_a_project_from_a_run_holds_back_only_its_rules_until_they_are_public(compose, capsys):
+    Path("signing.py").write_text(MODULE)
+    module = importlib.import_module("signing")
+    graph = nx.path_graph([f"Household No. {k}" for k in range(2)])
+    call = {"rules": {"token": KEY}, "expected": module.answer, "lockstep": True, "plot": False}
+    command = ["compose", str(vicinal.run(graph, module.agent, **call).run_dir), f"--out={OUT}"]
+    assert main(command) == 0
+    assert "as in --public rules.token" in capsys.readouterr().err
+    assert json.loads(VALUES.read_text()) == {"rules.token": KEY}
+    assert main([*command, "--public", "rules.token"]) == 0
+    assert list_files_with(KEY) == [OUT / "scenario.toml"]
