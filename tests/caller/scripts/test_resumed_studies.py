@@ -361,6 +361,56 @@ def test_in_a_notebook_only_the_latest_assignment_counts(script):
         run_cell("STEPS = np.array([0.1])")
         run_cell(call.format(2))
     assert Path("study/cells.jsonl").read_text().count("\n") == 2
+    for _ in range(2):  # a cell that changes a variable may run again
+        run_cell("STEPS.fill(0.3)\n" + call.format(1).replace("study", "filled"))
+    assert Path("filled/cells.jsonl").read_text().count("\n") == 1
+
+
+BUILT_UP = """
+import argparse, random
+import networkx as nx
+{}
+def agent(config):
+    yield Say(1)
+    return float({})
+def study():
+    return vicinal.sweep([(0, 1)], agent, lockstep=True, out="study", resume=True, library="pyarrow")
+"""
+
+
+@pytest.mark.parametrize(
+    ("statements", "value"),
+    [
+        ("X = []\nX.append(11)", "X[0]"),
+        ("X = {'a': 1}\nX.update(a=11)", "X['a']"),
+        ("X = nx.Graph()\nX.add_edge(0, 1, w=11)", "X.size('w')"),
+        ("X = nx.path_graph(2)\nnx.set_edge_attributes(X, 11, 'w')", "X.size('w')"),
+        ("np.random.seed(11)\nX = np.random.rand()", "X"),
+        ("p = argparse.ArgumentParser()\np.add_argument('-x', default=11)\nX = p.parse_args([])", "X.x"),
+        ("X = 0\nfor _ in range(11):\n    X += 1", "X"),
+        ("SIZE = 11\nif SIZE > 15:\n    X = [1]\nelse:\n    X = [2]", "X[0]"),
+    ],
+)
+def test_a_variable_counts_with_its_changes_in_place_and_their_conditions(script, statements, value):
+    text = BUILT_UP.format(statements, value)
+    first = script(text).study()
+    with pytest.raises(vicinal.UserError, match="differs in its code"):
+        script(text.replace("11", "22")).study()
+    assert script(text + "print(X, 22)").study() == first
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("X = [1]", "if __name__ == '__main__':\n    X = [1]"),
+        ("X = [1]", "X = [1]\nX.count(1)\nothers = []\nothers.append(X)"),
+        ("for k in [1]:\n    X = [k]", "for k in [0, 1]:\n    X = [k]"),
+    ],
+)
+def test_an_edit_around_a_variable_is_no_change(script, before, after):
+    first = script(BUILT_UP.format(before, "X[0]")).study()
+    assert script(BUILT_UP.format(after, "X[0]")).study() == first
+    assert Path("study/cells.jsonl").read_text().count("\n") == 1
 
 
 TWO_AGENTS = """

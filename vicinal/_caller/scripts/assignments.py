@@ -1,11 +1,22 @@
-"""Find the assignments to a global variable in the text of a module, a script or a notebook's cells."""
+"""Find the assignments to a global variable in the text of a module, a script or a notebook's cells.
+
+A statement that changes a variable in place, such as ``RATES.append(3)``, counts as an assignment too.
+"""
 
 import ast
 import functools
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from vicinal._caller.scripts.sources import list_sources, parse_source
+
+# Other calls do not count, so that a script may go on to print, plot or save what its agents read.
+_CHANGES_ITS_OBJECT = re.compile(
+    r"append|extend|insert|update|setdefault|set_defaults|pop|discard|clear|sort|reverse|fill"
+    r"|add|(add|remove)_\w+|(manual_)?seed"
+)
+_CHANGES_ITS_ARGUMENT = re.compile(r"shuffle|fill_diagonal|set_(node|edge)_attributes")
 
 
 class Assignment(NamedTuple):
@@ -14,13 +25,14 @@ class Assignment(NamedTuple):
     Attributes:
         variable: a global's name, or ``Class.name`` in the body of a class.
         target: that variable, or an entry or attribute of it, such as ``RATES['a']``.
-        text: the assignment, without comments and layout.
+        text: the assignment with the conditions above it, without comments and layout.
         reads: the global variables that it reads.
         attributes: the attributes that it mentions.
         is_computed: whether it calls, imports, accumulates or sets a flag. The variable may then have
             another value each time that the same text runs.
         is_constant: whether it mentions no variable. In a function, that sets a flag.
         is_loop: whether the target is the variable of a loop.
+        accumulates: whether it builds on the variable's earlier value, so that a loop above it counts.
         module: the module from which it imports, if any.
     """
 
@@ -32,6 +44,7 @@ class Assignment(NamedTuple):
     is_computed: bool = False
     is_constant: bool = False
     is_loop: bool = False
+    accumulates: bool = False
     module: str | None = None
 
 
@@ -78,7 +91,36 @@ def _find_assignments(tree: ast.AST, prefix: str, local: frozenset[str]) -> Iter
                         target=prefix + found.target,
                         reads=found.reads - local,
                     )
-            yield from _find_assignments(node, prefix, local)
+            for found in _find_assignments(node, prefix, local):
+                yield _add_condition(found, node, local)
+
+
+def _add_condition(found: Assignment, block: ast.AST, local: frozenset[str]) -> Assignment:
+    """Add the head of the block around an assignment, if that decides the variable's value."""
+    match block:
+        case ast.If(head) | ast.While(head):
+            pass
+        case ast.For(iter=head) if found.accumulates and not _has_sweep(block):
+            pass  # a loop over sweeps may gain values
+        case _:
+            return found
+    names = {node.id for node in ast.walk(head) if isinstance(node, ast.Name)}
+    if "__name__" in names:  # a script gets this guard for the sake of `jobs`
+        return found
+    return found._replace(text=f"{ast.unparse(head)}: {found.text}", reads=found.reads | (names - local))
+
+
+@functools.lru_cache(16)
+def _has_sweep(block: ast.AST) -> bool:
+    return any(_name_call(node) == "sweep" for node in ast.walk(block))
+
+
+def _name_call(node: ast.AST) -> str:
+    """Return the last name of the function that a node calls, or "" if it is no such call."""
+    match node:
+        case ast.Call(ast.Name(name) | ast.Attribute(attr=name)):
+            return name
+    return ""
 
 
 def _list_local_names(function: ast.AST) -> set[str]:
@@ -104,13 +146,28 @@ def _read_statement(node: ast.AST) -> Iterator[Assignment]:
             yield from _pair_up(target, value)
         case ast.AugAssign(target, operator, value):
             for found in _pair_up(target, ast.BinOp(target, operator, value)):
-                yield found._replace(reads=found.reads | {found.variable}, is_computed=True)
+                yield found._replace(reads=found.reads | {found.variable}, is_computed=True, accumulates=True)
+        case ast.Expr(ast.Call() as call):
+            yield from (found._replace(accumulates=True) for found in _read_change(call))
         case ast.For(target):
             yield from (found._replace(is_loop=True) for found in _pair_up(target, ast.Constant(...)))
         case ast.ImportFrom(module, aliases):
             for alias in aliases:
                 name = alias.asname or alias.name
                 yield Assignment(name, name, f"{module}:{alias.name}", is_computed=True, module=module)
+
+
+def _read_change(call: ast.Call) -> Iterator[Assignment]:
+    """Yield an assignment if a call changes a variable in place. Its target has the function's name."""
+    name = _name_call(call)
+    if _CHANGES_ITS_ARGUMENT.fullmatch(name) and call.args:
+        changed = call.args[0]
+    elif _CHANGES_ITS_OBJECT.fullmatch(name) and isinstance(call.func, ast.Attribute):
+        changed = call.func.value
+    else:
+        return
+    for found in _pair_up(ast.Attribute(changed, name), call):
+        yield found._replace(reads=found.reads - {found.variable})  # so that a cell may run again
 
 
 def _pair_up(target: ast.expr, value: ast.expr) -> Iterator[Assignment]:
@@ -122,7 +179,7 @@ def _pair_up(target: ast.expr, value: ast.expr) -> Iterator[Assignment]:
         case ast.Tuple(targets) | ast.List(targets), _:
             for position, part in enumerate(targets):
                 yield from _pair_up(part, ast.Subscript(value, ast.Constant(position)))
-        case _, ast.Call(ast.Name("sweep") | ast.Attribute(attr="sweep")):
+        case _ if _name_call(value) == "sweep":
             # The call of a sweep may gain seeds and values.
             yield from _pair_up(target, ast.Call(ast.Constant(...)))
         case _:
