@@ -65,6 +65,12 @@ class RouteFinder:
             routes.append(best)
         return list(map(self._name_nodes, routes))
 
+    def is_tied(self, source: str, target: str, rank: int) -> bool:
+        """Return whether the route of this rank, from 1, is as long as another."""
+        routes = self.list_routes(source, target, rank + 1)
+        lengths = [self._measure(tuple(map(self._places.__getitem__, route))) for route in routes]
+        return lengths.count(lengths[rank - 1]) > 1
+
     def _search_by_hops(self, start: _Route, targets: set[int], taken: Collection[int]) -> list[_Route]:
         """Return the first route to each target that begins with ``start``, and then avoids the next nodes
         ``taken``. A breadth-first search meets the routes in their order.
