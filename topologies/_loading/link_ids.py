@@ -1,8 +1,11 @@
 """Keep the user's names of links that have got ids, as those do that may be agents."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from vicinal.interface.errors import Invalid, Problem, format_key_path
+from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies._sections.key_paths import LINK_NAMES
 
 if TYPE_CHECKING:
@@ -26,6 +29,24 @@ def note_link_names(
     section = section.model_copy(update={LINK_NAMES: (getattr(section, LINK_NAMES) or {}) | of_links})
     others = {i: name for i, name in names.items() if i in agents}
     return scenario.model_copy(update={"environment": section}), others
+
+
+@contextmanager
+def name_links_in_problems(names: Mapping[str, str]) -> Iterator[None]:
+    """Write the user's names for their ids in the problems that leave the block, which may fill ``names``."""
+    try:
+        yield
+    except Invalid as error:
+        if not (changed := {i: name for i, name in names.items() if name != i}):
+            raise
+        raise Invalid(*(_name_problem(problem, changed) for problem in error.problems)) from None
+
+
+def _name_problem(problem: Problem, names: Mapping[str, str]) -> Problem:
+    segments = problem.key.split(".")
+    segments[2:] = [format_key_path([names[x]]) if x in names else x for x in segments[2:]]
+    got, expected = (name_agents_in(text, names) for text in (problem.got, problem.expected))
+    return Problem(".".join(segments), got, expected)
 
 
 def name_links(loaded: LoadedScenario, links: Iterable[Link]) -> dict[str, str]:

@@ -285,3 +285,40 @@ def test_the_links_of_a_trading_post_keep_their_names(hosted):
         library="pyarrow",
     )
     assert table["rate"].to_pylist() == pytest.approx([1, 2], rel=1e-3)
+
+
+NEEDS = {"links": {"main line": 6, "Αθήνα": 9}, "needs": {"f": ["main line", "Αθήνα"], "g": ["main line"]}}
+
+
+@pytest.mark.extended("draws a figure")
+def test_the_figure_and_the_roles_of_a_trading_post_have_the_names_of_its_links(tmp_path):
+    environment = NEEDS | {"hosted": True}
+    result = vicinal.run(HUB, "trading-post", environment=environment, lockstep=True, out=tmp_path / "run")
+    texts = {text.get_text() for axes in vicinal.plot(result).axes for text in axes.texts}
+    assert {"main line", "Αθήνα"} <= texts
+    assert result.presentation["roles"] == {"f": "holds main line, Αθήνα"}
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        ({"links": {"main line": 6, "Αθήνα": 0}}, r'environment.links."?Αθήνα"?: got 0'),
+        ({"needs": {"f": ["main_lin"], "g": ["Αθήνα"]}}, r"one of main line, Αθήνα .did you mean main line"),
+    ],
+)
+def test_a_refusal_has_the_names_of_the_links(change, said):
+    with pytest.raises(vicinal.ScenarioError, match=said):
+        scenario_from_arguments(HUB, "maxmin", environment=NEEDS | change)
+
+
+@pytest.mark.parametrize("names", ["abc", "cab", ["東京", "r 1", "r.1"]])
+def test_families_go_round_the_agents_as_they_are_listed(names):
+    valuations = {"families": ["log", "square-root", "exponential"], "w": 2.0}
+    flows = {name: {"from": "a", "to": "c"} for name in names}
+    for network in (
+        {"links": {"line": {"capacity": 5, "agents": list(names)}}},
+        {"backbone": {"edges": TRIANGLE}, "flows": flows},
+    ):
+        loaded = scenario_from_arguments(HUB, "unicast", environment=network | {"valuations": valuations})
+        families = {loaded.nodes.get(i, i): own["valuation"]["family"] for i, own in loaded.private.items()}
+        assert [families[name] for name in names] == valuations["families"]

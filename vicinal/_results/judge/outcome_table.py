@@ -20,6 +20,7 @@ from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, Outcome
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.topologies._files.naming import replace_control_characters
+from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies._loading.link_ids import name_links
 from vicinal.topologies._sections.key_paths import LINK_NAMES
 
@@ -129,7 +130,7 @@ def describe_outcome(
     return presentation | {
         "labels": loaded.labels | {i: _label_flow(i, loaded, route) for i, route in legend.routes.items()},
         **({"routes": {i: " > ".join(x) for i, x in legend.routes.items()}} if legend.routes else {}),
-        "roles": dict(legend.roles),
+        "roles": {i: name_agents_in(role, link_names) for i, role in legend.roles.items()},
         "suppliers": sorted(legend.givers),
         "names": names,
         "utility": loaded.family._read_utilities(numbers) or compute_utilities(loaded, numbers),

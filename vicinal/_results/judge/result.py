@@ -2,7 +2,7 @@
 whether it passed its checks.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
@@ -423,7 +423,11 @@ class Result(RunStatistics):
     @property
     def checks(self) -> list[Check]:
         """The results of the run's checks, including informational checks that neither pass nor fail."""
-        return [name_agents_in_check(check, self.nodes) for check in self._list_checks_with_ids()]
+        return self._name_in_checks(self._list_checks_with_ids())
+
+    def _name_in_checks(self, checks: Iterable[Check]) -> list[Check]:
+        names = {**self.nodes, **self.presentation.get("link_names", {})}
+        return [name_agents_in_check(check, names) for check in checks]
 
     def _list_checks_with_ids(self) -> list[Check]:
         checks = list_mechanism_checks(self.family, self._by_id)
@@ -493,7 +497,7 @@ class Result(RunStatistics):
     @property
     def _broken(self) -> list[Check]:
         broken = (check for check in self._list_checks_with_ids() if check.verdict == "fail")
-        return [name_agents_in_check(check, self.nodes) for check in broken]
+        return self._name_in_checks(broken)
 
     @property
     def _misses_only_tolerance(self) -> bool:

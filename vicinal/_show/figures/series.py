@@ -117,6 +117,7 @@ def series_of_quantity(
     count = values.shape[2]
     targets = _tabulate_targets(quantity, names, count)
     departures = {i: "left" if i in run.result.left else "died" for i in find_departed_agents(run.result)}
+    link_names = {**run.loaded.nodes, **run.result.presentation.get("link_names", {})}
     entries = run.result.presentation.get("names", {}).get(quantity.each, ())
     if len(entries) != count:
         entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
@@ -134,7 +135,7 @@ def series_of_quantity(
                 quantity.target,
                 "steps-post" if run.loaded._has_async_agents else "default",
                 _describe_endings(run, quantity.name, k) | departures if quantity.of == "agent" else {},
-                nodes=run.loaded.nodes,
+                nodes=link_names if quantity.of == "link" else run.loaded.nodes,
             )
         )
         for k in range(count)

@@ -21,7 +21,7 @@ from vicinal._show.page.frames import ConvergenceTarget
 from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
 from vicinal.interface._lookup.importable import name_for_display
-from vicinal.topologies._graphs.agent_names import name_agent
+from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in
 from vicinal.topologies._loading.link_ids import name_links
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
@@ -200,13 +200,14 @@ def _describe_drawn_agents(
     """Describe the agents that the page draws. ``index_of`` gives each one's index."""
     recorded = loaded.recorded
     names = {i: name_agent(i, loaded.nodes) for i in index_of}
+    link_names = name_links(loaded, legend.links)
     labels = {i: label for i, label in loaded.labels.items() if label != names.get(i)}
     return {
         **({"nodes": list(names.values())} if loaded.nodes else {}),
         "shown": len(index_of),
         "unrecorded": [k for i, k in index_of.items() if i not in recorded],
         "labels": {i: labels[i] for i in index_of if i in labels},
-        "roles": {i: legend.roles[i] for i in index_of if i in legend.roles},
+        "roles": {i: name_agents_in(legend.roles[i], link_names) for i in index_of if i in legend.roles},
         "givers": [k for i, k in index_of.items() if i in legend.givers],
     }
 
