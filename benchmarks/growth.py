@@ -202,7 +202,7 @@ def run_job(name: str, agents: int) -> tuple[int, bool]:
         )
     with tempfile.TemporaryDirectory() as folder:
         result = vicinal.run(**arguments, lockstep=True, plot=False, out=f"{folder}/run")
-    return result.rounds, result.verdict == "kept"
+    return result.rounds, result.passed
 
 
 def run_sparse_loop(agents: int) -> tuple[int, bool]:

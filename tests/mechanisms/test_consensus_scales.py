@@ -136,6 +136,20 @@ def test_a_small_mean_of_large_inputs_has_three_digits_in_any_unit(settings, mea
     assert list(result.values.values()) == pytest.approx([unit * mean] * 5, abs=unit * 2e-6, rel=0)
 
 
+@pytest.mark.extended("runs each agent alone, in virtual time")
+@pytest.mark.parametrize("rule", ["counters", "windows"])
+@pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
+def test_a_small_mean_has_the_same_bits_in_lockstep_and_after_a_crash(primitive, rule):
+    private = dict(enumerate([0.4, -0.3, 0.2, -0.35, 0.05001]))
+    problem = {"private": private, "out": False, "overrides": {"stopping.rule": rule}}
+    mechanism = {"name": "consensus", "primitive": primitive}
+    together = vicinal.run(PATH, mechanism, **problem, lockstep=True)
+    problem["overrides"]["faults.event"] = [{"kind": "crash", "at": 0.05, "agents": ["1"], "down": 0.1}]
+    alone = vicinal.run(PATH, mechanism, **problem, virtual=True)
+    assert together
+    assert (alone.values, alone.primitive_rounds) == (together.values, together.primitive_rounds)
+
+
 def test_a_mean_of_zero_passes_if_the_rounds_suffice_for_the_tolerance():
     vectors = [[x, 1.0 + x] for x in (-2.0, -1.0, 0.0, 1.0, 2.0)]
     rounds = average(np.add(vectors, 5.0).tolist(), mechanism=PUSH_SUM).primitive_rounds
