@@ -59,10 +59,10 @@ def test_all_settled_waits_no_longer_than_the_first_page_states():
     assert max(count_rounds_after_settling(graph) - 3 * nx.diameter(graph) for graph in graphs) == 1
 
 
-def test_the_verdict_is_kept_even_if_nothing_was_checked():
+def test_the_verdict_says_that_nothing_was_checked():
     result = run(PAIR, return_the_answer, rules={"answer": 1})
     assert "finished, not checked" in str(result)
-    assert f'`result.verdict` is `"{result.verdict}"`' in read("guides/check.md")
+    assert f'`"{result.verdict}"` for the third' in read("guides/check.md")
 
 
 @pytest.mark.parametrize(
