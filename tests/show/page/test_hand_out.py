@@ -97,14 +97,17 @@ def test_a_saved_picture_names_no_folder(eyes):
         (r"oops (C:\Users\Ann Lee\lock.py, line 3)", "oops (lock.py, line 3)"),
         ("GET (/api/users) failed (/gone/a.py, line 3)", "GET (/api/users) failed (a.py, line 3)"),
         ("No such file: 'HERE/my data/prices.csv'", "No such file: '…/prices.csv'"),
-        ("HERE/my runs/first: no record; see it", "…/first: no record; see it"),
+        ("HERE/my runs (2)/first: 3/4 are missing", "…/first: 3/4 are missing"),
         ("KeyError: '/api/users needs HERE/key'", "KeyError: '/api/users needs …/key'"),
         ("oops (HERE/ann…", "oops (…"),
         ("1/2 of 3 / 4 at mqtt://host/usr/lib (cell In[2], line 1)", None),
     ],
 )
-def test_only_the_folders_of_paths_are_hidden(text, expected):
-    assert hide_folders({"report": [text.replace("HERE", str(HERE)), 1]}) == {"report": [expected or text, 1]}
+def test_only_the_folders_of_paths_are_hidden(text, expected, tmp_path):
+    (tmp_path / "my runs (2)").mkdir()
+    assert hide_folders({"report": [text.replace("HERE", str(tmp_path)), 1]}) == {
+        "report": [expected or text, 1]
+    }
 
 
 @pytest.mark.parametrize("name", ["meta.json", "failed.json", "telemetry/part-1.parquet", "../link"])

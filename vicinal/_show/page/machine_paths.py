@@ -9,9 +9,10 @@ _PATH = re.compile(
     # The file of a line of code. It may have any name, and be that of another machine.
     rf"(?<=\()(?P<code>{_ROOT}(?:(?! \({_ROOT}).)*?)(?=, line \d+\))"
     rf"|(?<=(?P<quote>['\"])){_ROOT}.*?(?=(?P=quote))"
-    # Without quotes, a path goes on after a space if the next word has a separator too.
-    rf"|(?<![^\s(\[=,'\"`]){_ROOT}\S*(?: [^\s/\\'\"(]+[/\\]\S*)*"
+    rf"|(?<![^\s(\[=,'\"`])(?P<unquoted>{_ROOT})"
 )
+_FOLDER = re.compile(r"[^/\\\n]*[/\\]")
+_WORD = re.compile(r"\S*")
 
 
 def hide_folders(report: Any) -> Any:
@@ -20,7 +21,7 @@ def hide_folders(report: Any) -> Any:
     A text such as ``/api/users`` is no path, unless this machine has the folder ``/api``.
     """
     if isinstance(report, str):
-        return _PATH.sub(_shorten_path, report)
+        return _hide_in_text(report)
     if isinstance(report, dict):
         return {key: hide_folders(part) for key, part in report.items()}
     if isinstance(report, list | tuple):
@@ -28,12 +29,35 @@ def hide_folders(report: Any) -> Any:
     return report
 
 
-def _shorten_path(match: re.Match[str]) -> str:
-    path = match[0]
+def _hide_in_text(text: str) -> str:
+    position = 0
+    while match := _PATH.search(text, position):
+        start = match.start()
+        end = _find_end_of_path(text, start) if match["unquoted"] else match.end()
+        name = _shorten_path(text[start:end], is_code=bool(match["code"]))
+        if name is None:
+            position = start + 1  # a quoted sentence may have a path further on
+        else:
+            text = text[:start] + name + text[end:]
+            position = start + len(name)
+    return text
+
+
+def _find_end_of_path(text: str, start: int) -> int:
+    """Return the end of a path without quotes. It has spaces only within the folders that exist."""
+    end = start
+    while (folder := _FOLDER.match(text, end)) and os.path.isdir(text[start : folder.end()]):
+        end = folder.end()
+    name = _WORD.match(text, end)
+    return name.end() if name else end
+
+
+def _shorten_path(path: str, *, is_code: bool) -> str | None:
+    """Return what a page shows of a path, or None if it is none of this machine."""
     root, *names = re.split(r"[/\\]+", path.rstrip("/\\"))
-    if match["code"] and names:
+    if is_code and names:
         return names[-1]
     if len(names) < 2 or not os.path.isdir(f"{root}/{names[0]}"):
-        return path[0] + hide_folders(path[1:])  # a quoted sentence may have a path further on
+        return None
     is_cut_off = names[-1].endswith(("…", "..."))  # it may then end within the name of a folder
     return "…" if is_cut_off else f"…/{names[-1]}"

@@ -139,10 +139,7 @@ export class Details {
         return verb ? `${verb} ${number(Math.abs(value), digits[k])}` : number(value, digits[k]);
       }))));
     }
-    const box = element("div");
-    box.className = "rows";
-    box.append(table);
-    return box;
+    return table;
   }
 
   between(i, j) {

@@ -60,7 +60,7 @@ function writeHint(arrow, count, noun) {
  */
 function clipColumns(table, right) {
   const [names, ...columns] = [...table.rows[0].cells].map((cell) => cell.getBoundingClientRect());
-  const isLeft = (/** @type {DOMRect} */ column) => column.left < names.right - SLACK;
+  const isLeft = (/** @type {DOMRect} */ column) => column.width > 0 && column.left < names.right - SLACK; // a style may hide one
   const isRight = (/** @type {DOMRect} */ column) => column.right > right + SLACK;
   // A column that is hard to bring wholly into sight must stay readable.
   const isClipped = (/** @type {DOMRect} */ column) => (isLeft(column) || isRight(column)) && column.width <= MAX_CLIPPED_WIDTH * (right - names.right);
