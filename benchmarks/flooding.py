@@ -40,7 +40,7 @@ MALFORMED = (
 async def flood(address: Address, user: Any, topic: str, sent: list[int]) -> None:
     """Publish ``PER_SECOND`` malformed messages per second, in bursts every 10 ms, until cancelled."""
     mine = replace(address, user=user.user, password=user.password)
-    transport = make_transport("gmqtt", mine, secrets.token_hex(8), lambda topic, payload: None)
+    transport = make_transport("builtin", mine, secrets.token_hex(8), lambda topic, payload: None)
     await transport.open()
     try:
         began = time.monotonic()

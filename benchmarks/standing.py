@@ -224,7 +224,7 @@ async def steady(network: Network, seconds: float) -> dict[str, Any]:
         for member in network.members:
             user = owner_user(member)
             address = replace(folder.address, user=user, password=folder.passwords[user])
-            owners[member] = make_transport("gmqtt", address, user, lambda topic, payload: None)
+            owners[member] = make_transport("builtin", address, user, lambda topic, payload: None)
             await owners[member].open(HANG)
             stack.push_async_callback(owners[member].close)
         first = int(time.time() // interval) + 3

@@ -1,4 +1,4 @@
-"""A transport based on aiomqtt 2.5, which is widely used but takes several times the CPU of gmqtt.
+"""A transport based on aiomqtt 2.5, which is widely used but takes several times the CPU of the default.
 
 The adapter works around the following behaviour of aiomqtt:
 

@@ -289,7 +289,7 @@ class EmbeddedBroker:
             await asyncio.sleep(_CONNECT_RETRY_SECONDS)
         probe = replace(server.address, user=self._probe.user, password=self._probe.password)
         while True:
-            transport = mqtt.make_transport("gmqtt", probe, secrets.token_hex(8), _ignore_message)
+            transport = mqtt.make_transport("builtin", probe, secrets.token_hex(8), _ignore_message)
             try:
                 await transport.open(_FIRST_ANSWER_SECONDS + time.monotonic() - began)
             except BrokerUnreachable, BrokerRefused:

@@ -47,7 +47,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     from vicinal.node._process import control_socket, ending
 
     control_socket.uvloop_factory()
-    _preload_modules([adapter_module_name("gmqtt"), *played])
+    _preload_modules([adapter_module_name("builtin"), *played])
     gc.enable()
 
     control = socket.socket(fileno=control_fd)

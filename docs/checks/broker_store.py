@@ -48,7 +48,7 @@ async def measure(folder: Path, out: Callable[[str], object]) -> None:
         heard = asyncio.Queue[bytes]()
         address = replace(broker.address, user=grant.user, password=grant.password)
         client = mqtt.make_transport(
-            "gmqtt", address, secrets.token_hex(8), lambda _, payload: heard.put_nowait(payload)
+            "builtin", address, secrets.token_hex(8), lambda _, payload: heard.put_nowait(payload)
         )
         await client.open()
         await client.subscribe(names[-1:])

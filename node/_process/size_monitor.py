@@ -46,8 +46,8 @@ class MessageSizeMonitor:
     def __init__(self, start: StartMessage, warn: Callable[[str], None]) -> None:
         login = start["shared"] or start["agents"][0]["access"]
         address = Address.at(start.get("direct") or start["broker"], login["user"], login["password"])
-        # Send test messages with the gmqtt client library, which notices each disconnection at once.
-        self._probe = BrokerProbe(address, "gmqtt", f"{start['run']}/", PROBE_TIMEOUT)
+        # Send test messages with the built-in client, which notices each disconnection at once.
+        self._probe = BrokerProbe(address, "builtin", f"{start['run']}/", PROBE_TIMEOUT)
         self._warn = warn
         self._delivered = 0  # size of the largest test message that the broker delivered
         # Telemetry topics for which a warning about the broker's size limit has already been given.

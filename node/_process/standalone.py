@@ -33,7 +33,7 @@ from vicinal._base.spelling import format_name_list
 from vicinal._base.system.atomic_files import write_file_durably
 from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker import codec, topics
-from vicinal.broker.mqtt import make_transport
+from vicinal.broker.mqtt import make_transport, read_stored_client
 from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
 from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
 from vicinal.node._process import control_socket, report_format
@@ -162,6 +162,7 @@ def read_start_message(path: Path) -> StartMessage:
         raise InvalidStartFile(
             f"part file {path}: {problem}; expected a start message, as `vicinal compose` writes it"
         )
+    start["client"] = read_stored_client(start["client"])
     return cast("StartMessage", start)
 
 

@@ -1,7 +1,8 @@
 """Import the user's package of tests, although an installed one has its name.
 
-gmqtt installs a package ``tests``, and Python has ``test``. No order of ``sys.path`` would do, because a
-folder without ``__init__.py``, as pytest's ``--import-mode=importlib`` allows, loses to any regular package.
+Python has a package ``test``, and some libraries install ``tests`` by mistake. No order of ``sys.path`` would
+do, because a folder without ``__init__.py``, as pytest's ``--import-mode=importlib`` allows, loses to any
+regular package.
 """
 
 import os

@@ -56,8 +56,8 @@ class Client:
         await self.until(lambda: (topic, payload) in self.received)
 
 
-@pytest.fixture(params=["gmqtt", "aiomqtt"])
-def library(request: pytest.FixtureRequest) -> Literal["gmqtt", "aiomqtt"]:
+@pytest.fixture(params=["builtin", "aiomqtt"])
+def library(request: pytest.FixtureRequest) -> Literal["builtin", "aiomqtt"]:
     return request.param
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from paho.mqtt.client import topic_matches_sub
 
 from vicinal.broker._faults.packets import PacketSplitter, _read_prefixed_string, _variable_header_offset
-from vicinal.broker.gmqtt_client import _encode_publish_header
+from vicinal.broker._mqtt_packets import encode_publish_header
 from vicinal.broker.transport import Address
 
 
@@ -122,4 +122,4 @@ def _accepts(policy):
 def _deliver(writer, filters, topic, payload):
     wildcards = (name for name in filters if "+" in name or "#" in name)
     if not writer.is_closing() and (topic in filters or any(topic_matches_sub(w, topic) for w in wildcards)):
-        writer.write(_encode_publish_header(topic, len(payload), False) + payload)
+        writer.write(encode_publish_header(topic, len(payload), False) + payload)

@@ -49,7 +49,7 @@ async def cluster(grants):
 
 @pytest.fixture
 def library():
-    return "gmqtt"
+    return "builtin"
 
 
 def is_leader(server):
@@ -94,7 +94,7 @@ async def test_clients_of_a_server_that_is_killed_move_to_another(grants):
         def kept(name):
             address = replace(where, user=grants[name].user, password=grants[name].password)
             connection = ReconnectingConnection(
-                "gmqtt", address, name, lambda topic, payload: heard.put_nowait(payload)
+                "builtin", address, name, lambda topic, payload: heard.put_nowait(payload)
             )
             listens = [topics.say(RUN, "a")] if name == "b" else []
             return connection, connection.keep(listens, lambda: opened.put_nowait(name))

@@ -322,7 +322,7 @@ async def test_wait_ended_may_be_abandoned(server):
         waiting.cancel()
         with pytest.raises(asyncio.CancelledError):
             await waiting
-        transport = make_transport("gmqtt", broker.address, "x", lambda *_: None)
+        transport = make_transport("builtin", broker.address, "x", lambda *_: None)
         with pytest.raises(BrokerError):  # the broker is still running, and refuses the client
             await transport.open()
 
@@ -334,7 +334,7 @@ SPEAKER = access.Grant("speaker", "open-sesame", ("run/a/status",), ("run/a/stat
 async def speaker(address):
     received = asyncio.Queue()
     transport = make_transport(
-        "gmqtt",
+        "builtin",
         replace(address, user="speaker", password="open-sesame"),
         secrets.token_hex(8),
         lambda *message: received.put_nowait(message),

@@ -6,7 +6,7 @@ import select
 import pytest
 
 from tests.broker.limited import LimitedBroker
-from vicinal.broker import gmqtt_client
+from vicinal.broker import builtin_client
 from vicinal.broker.mqtt import make_transport
 
 LIMITS = ("_MAX_BATCH_SECONDS", "_SLOW_REPLY_SECONDS")
@@ -15,7 +15,7 @@ LIMITS = ("_MAX_BATCH_SECONDS", "_SLOW_REPLY_SECONDS")
 @pytest.mark.parametrize("exceeded", [*LIMITS, None])
 async def test_only_the_replies_of_a_quick_handler_are_batched(exceeded, monkeypatch):
     for limit in LIMITS:
-        monkeypatch.setattr(gmqtt_client, limit, -1.0 if limit == exceeded else 3600.0)
+        monkeypatch.setattr(builtin_client, limit, -1.0 if limit == exceeded else 3600.0)
     is_sent_at_once = exceeded is not None
     has_arrived = asyncio.get_running_loop().create_future()
 
@@ -27,7 +27,7 @@ async def test_only_the_replies_of_a_quick_handler_are_batched(exceeded, monkeyp
         has_arrived.set_result(bool(readable))
 
     async with LimitedBroker() as broker:
-        transport = make_transport("gmqtt", broker.address, "x", reply)
+        transport = make_transport("builtin", broker.address, "x", reply)
         await transport.open()
         await transport.subscribe(["request"])
         transport.publish("request", b"1")

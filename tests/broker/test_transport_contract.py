@@ -41,7 +41,7 @@ async def test_payload_arrives_bit_exact(connect):
     assert a.transport.dropped == 0
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_large_payloads_arrive_whole(connect):
     a, b = await connect("a"), await connect("b")
     await b.transport.subscribe([SAY_A])
@@ -64,7 +64,7 @@ async def test_three_copies_of_a_maximum_size_request_all_arrive(connect):
     assert a.transport.dropped == 0
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_burst_of_1000_arrives_in_order(connect):
     a, b = await connect("a"), await connect("b")
     await b.transport.subscribe([SAY_A])
@@ -75,7 +75,7 @@ async def test_burst_of_1000_arrives_in_order(connect):
     assert [payload for _, payload in b.received] == sent
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_late_joiner_receives_the_newest_retained_message(connect):
     status = topics.status(RUN, "a")
     a, watcher = await connect("a"), await connect("recorder")
@@ -89,7 +89,7 @@ async def test_late_joiner_receives_the_newest_retained_message(connect):
     assert b.received == [(status, b"ready")]
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_will_is_published_when_the_connection_breaks(connect, broker):
     status = topics.status(RUN, "a")
     b = await connect("b")
@@ -104,7 +104,7 @@ async def test_will_is_published_when_the_connection_breaks(connect, broker):
     await c.until_received(status, b"down")  # the last will is retained, so a late subscriber gets it
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_clean_disconnect_delivers_pending_messages_and_no_will(connect):
     status = topics.status(RUN, "a")
     b = await connect("b")
@@ -122,20 +122,20 @@ async def test_clean_disconnect_delivers_pending_messages_and_no_will(connect):
     assert (status, b"down") not in b.received
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_wrong_password_error_quotes_the_broker(make, broker, grants):
     client = make(replace(broker.address, user=grants["a"].user, password="wrong"))
     with pytest.raises(BrokerRefused, match=r"(?i)127.0.0.1:\d+.*agent-a.*not authori[sz]ed"):
         await client.transport.open()
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_anonymous_is_refused(make, broker):
     with pytest.raises(BrokerRefused):
         await make(broker.address).transport.open()
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_forbidden_publish_does_not_arrive(connect):
     a, b = await connect("a"), await connect("b")
     await b.transport.subscribe([SAY_A, topics.say(RUN, "c"), topics.to(RUN, "c", "b")])
@@ -149,7 +149,7 @@ async def test_forbidden_publish_does_not_arrive(connect):
     assert not a.lost
 
 
-@pytest.mark.extended(but=["gmqtt-nats-#"])
+@pytest.mark.extended(but=["builtin-nats-#"])
 @pytest.mark.parametrize("snoop", ["#", "+/+/say", f"{RUN}/#", f"{RUN}/+/say", f"{RUN}/a/say", "$SYS/#"])
 async def test_forbidden_subscription_brings_nothing(connect, server, snoop):
     a, b, c = await connect("a"), await connect("b"), await connect("c")
@@ -181,7 +181,7 @@ async def test_only_the_refused_filters_are_named(connect):
     assert SAY_B not in str(error.value)
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_recorder_receives_everything_and_cannot_publish(connect):
     recorder, a, b = await connect("recorder"), await connect("a"), await connect("b")
     await recorder.transport.subscribe([topics.everything_of(RUN)])
@@ -201,7 +201,7 @@ async def test_recorder_receives_everything_and_cannot_publish(connect):
     assert b.received == [(SAY_A, b"1")]
 
 
-@pytest.mark.extended(but=["gmqtt-mosquitto"])
+@pytest.mark.extended(but=["builtin-mosquitto"])
 async def test_loss_is_reported_once_and_later_publishes_count_as_dropped(connect, broker):
     a = await connect("a")
     await broker.stop()
@@ -216,7 +216,7 @@ async def test_loss_is_reported_once_and_later_publishes_count_as_dropped(connec
     assert str(broker.address) in a.lost[0]
 
 
-@pytest.mark.extended(but=["gmqtt-nats"])
+@pytest.mark.extended(but=["builtin-nats"])
 async def test_close_is_safe_twice_and_before_open(connect, make, broker):
     unopened = make(broker.address)
     await unopened.transport.close()
@@ -404,7 +404,7 @@ def test_address_does_not_show_the_password():
     assert "hush" not in repr(Address("h", 1, "u", "hush"))
 
 
-@pytest.mark.extended(but=["gmqtt-asyncio"])
+@pytest.mark.extended(but=["builtin-asyncio"])
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
 def test_flood_on_one_connection_does_not_starve_the_event_loop(library, loop):
     factory = pytest.importorskip("uvloop").new_event_loop if loop == "uvloop" else None

@@ -99,7 +99,7 @@ def read_retained_topics(folder):
 
     async def subscribe():
         address = Address.at(place, login["user"], login["password"])
-        client = make_transport("gmqtt", address, login["client_id"], lambda topic, _: delivered.add(topic))
+        client = make_transport("builtin", address, login["client_id"], lambda topic, _: delivered.add(topic))
         await client.open(WAIT)
         await client.subscribe(["#"], WAIT)
         await client.subscribe(["nothing"], WAIT)  # its acknowledgement follows the retained messages

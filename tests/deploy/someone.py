@@ -46,7 +46,7 @@ class RecordingClient:
         self.lost: list[str] = []
         self._changed = asyncio.Event()
         name = client_id or str(address.user)
-        self.transport = make_transport("gmqtt", address, name, self._hear, self.lost.append)
+        self.transport = make_transport("builtin", address, name, self._hear, self.lost.append)
 
     async def __aenter__(self) -> Self:
         await self.transport.open()

@@ -22,7 +22,7 @@ from vicinal.broker.transport import BrokerRefused
 pytestmark = [pytest.mark.mosquitto, pytest.mark.broker, pytest.mark.processes]
 
 PAST = datetime.datetime.now(datetime.UTC) - datetime.timedelta(days=10)
-clients = pytest.mark.parametrize("client", ["gmqtt", "aiomqtt"])
+clients = pytest.mark.parametrize("client", ["builtin", "aiomqtt"])
 
 
 @pytest.fixture
@@ -221,5 +221,5 @@ def test_mismatched_broker_certificate_is_refused(mosquitto, compose, refused, a
     issued = authority.issue_server_certificate([name])
     changed = {"ca": authority.certificate, "broker": issued.certificate, "broker_key": issued.key}
     with broker_of(compose(guest="certificate"), **changed) as asked:
-        for client in ("gmqtt", "aiomqtt"):
+        for client in ("builtin", "aiomqtt"):
             assert said in refused(*asked, f"--set=broker.client={client}")

@@ -37,7 +37,7 @@ def start_of(place, agents, grants, **changed):
     message = build_start_message(
         [parts[agent] for agent in agents],
         place,
-        client="gmqtt",
+        client="builtin",
         protocol="vicinal.interface.registry:protocol_of",
         access={i: {"user": g.user, "password": g.password, "client_id": g.user} for i, g in users.items()},
         shared=None,
@@ -159,7 +159,7 @@ def test_the_agent_s_requirements_are_what_it_imports_and_the_project_s_own():
 import importlib, pkgutil, sys
 before = set(sys.modules)
 import vicinal.node._process.standalone, vicinal.node.__main__
-import vicinal.broker.gmqtt_client, vicinal.broker.aiomqtt_client
+import vicinal.broker.builtin_client, vicinal.broker.aiomqtt_client
 for name in ("node.protocol", "node.consensus", "node.utilities", "mechanisms", "mechanisms.game",
 "interface.learning"):
     package = importlib.import_module(f"vicinal.{name}")
@@ -318,7 +318,7 @@ async def test_agents_leave_by_themselves_and_leave_their_results_behind(tmp_pat
                     await process.wait()
         # A client that connects after the run still receives the retained results.
         address = replace(broker.address, user=judge.user, password=judge.password)
-        transport = make_transport("gmqtt", address, "judge", receive)
+        transport = make_transport("builtin", address, "judge", receive)
         await transport.open()
         await transport.subscribe([topics.all_reports(RUN)])
         await asyncio.wait_for(complete.wait(), WAIT)

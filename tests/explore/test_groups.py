@@ -18,7 +18,7 @@ from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 EDGE = [("a", "b")]
 CRASH = {"kind": "crash", "at": 50, "agents": ["a", "b"]}
-MODES = [("agent", "gmqtt"), ("host", "gmqtt"), ("group", "gmqtt"), ("group", "aiomqtt")]
+MODES = [("agent", "builtin"), ("host", "builtin"), ("group", "builtin"), ("group", "aiomqtt")]
 
 
 @pytest.fixture(autouse=True)

@@ -9,6 +9,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticCustomError
 
 from vicinal._base.notice import NOTICE_NAMES
+from vicinal.broker.mqtt import STORED_DEFAULT_CLIENT
 from vicinal.broker.transport import PERCENT_ENCODING_ADVICE, has_unencoded_login
 from vicinal.interface import plugins
 from vicinal.interface._declarations.utility_parameters import SCALAR_FAMILIES
@@ -103,6 +104,8 @@ def _translate_error(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
     keys, got, expected = _describe_error(item, _drop_alternative(keys), model)
     if keys == ("mechanism", "primitive") and item["type"] == "literal_error":
         expected += suggest_primitive(str(item["input"]))
+    if keys == ("broker", "client") and item["input"] == STORED_DEFAULT_CLIENT:
+        expected += " (did you mean builtin?)"  # and not aiomqtt, which is closer in spelling but slower
     if isinstance(item["input"], str) and "did you mean" not in expected:
         # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
         expected += did_you_mean(item["input"], _QUOTED.findall(expected))

@@ -25,7 +25,7 @@ def play(url, tmp_path, monkeypatch, capsys):
     shutil.copy(agents.__file__, "async_on_workers.py")
 
     def play(
-        edges, function, connections="group", client="gmqtt", hosts=2, seed=0, private=None, **mechanism
+        edges, function, connections="group", client="builtin", hosts=2, seed=0, private=None, **mechanism
     ):
         scenario = {
             "seed": seed,

@@ -34,7 +34,7 @@ class CountingTransport:
 
 async def connected(doors, count, gate):
     connections = [
-        ReconnectingConnection("gmqtt", Address("h", 1), str(k), lambda topic, payload: None, doors.make)
+        ReconnectingConnection("builtin", Address("h", 1), str(k), lambda topic, payload: None, doors.make)
         for k in range(count)
     ]
     everybody, left = asyncio.Event(), count

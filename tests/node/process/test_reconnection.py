@@ -15,7 +15,7 @@ class StillStarting(BrokerRefused):
 
 
 def keep_connected(broker, on_message=print, **options):
-    connection = broker.create_connection("gmqtt", ADDRESS, "a", on_message)
+    connection = broker.create_connection("builtin", ADDRESS, "a", on_message)
     return connection, asyncio.create_task(connection.keep(["t"], lambda: None, **options))
 
 

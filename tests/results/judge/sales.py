@@ -4,7 +4,7 @@ import gc
 import os
 import signal
 
-from vicinal.broker.gmqtt_client import _MqttStreamProtocol
+from vicinal.broker.builtin_client import _MqttStreamProtocol
 from vicinal.mechanisms import Allocation, Claims, DirectMechanism
 from vicinal.node.consensus.flooding import set_flooding
 

@@ -231,7 +231,7 @@ def config(directory: Path, agents=("a", "b"), **other) -> RecorderConfig:
     fields = {
         "run": "r1",
         "directory": str(directory),
-        "client": "gmqtt",
+        "client": "builtin",
         "client_id": "r1-recorder",
         "user": None,
         "password": None,
@@ -525,7 +525,7 @@ async def recording(directory: Path) -> AsyncIterator[tuple[asyncio.subprocess.P
             start_new_session=True,
         )
         address = Address(where.host, where.port, agent.user, agent.password)
-        connection = make_transport("gmqtt", address, "r1-a", lambda topic, payload: None)
+        connection = make_transport("builtin", address, "r1-a", lambda topic, payload: None)
         try:
             assert process.stdin is not None
             process.stdin.write(json.dumps(asdict(told)).encode() + b"\n")
@@ -596,7 +596,7 @@ async def test_a_recorder_process_listens_again_when_its_broker_was_killed_and_i
         await broker.wait_ended()
         await broker.restart()
         assert await next_event(process, "ready") == {"event": "ready"}
-        again = make_transport("gmqtt", agent.address, "r1-a-1", lambda topic, payload: None)
+        again = make_transport("builtin", agent.address, "r1-a-1", lambda topic, payload: None)
         await again.open()
         again.publish("r1/a/telemetry", payload(rounds=(5, 6), first=2, last=True))
         closed = await next_event(process, "closed")

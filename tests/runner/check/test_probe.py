@@ -39,7 +39,7 @@ async def probe_broker(loaded, agents, leak=None):
     witness = access.recorder_grant(RUN)
     grants = [leak(user.grant) if leak and i == "a00" else user.grant for i, user in agents.items()]
     async with EmbeddedBroker([*grants, witness]) as broker:
-        place = permission_probe.ProbeTarget(RUN, broker.address, "gmqtt", tuple(agents.values()), witness)
+        place = permission_probe.ProbeTarget(RUN, broker.address, "builtin", tuple(agents.values()), witness)
         return await permission_probe.check_topic_permissions(place, loaded, "a broker")
 
 
@@ -85,7 +85,7 @@ def told(loaded, grants, agents):
         build_start_message(
             [parts[i]],
             Address("broker", 8883).place(),
-            client="gmqtt",
+            client="builtin",
             protocol="vicinal.interface.registry:protocol_of",
             access=credentials,
             shared=None,

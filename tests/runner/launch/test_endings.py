@@ -331,7 +331,7 @@ def test_agent_terminated_while_connecting_exits():
     async def connect_and_cancel():
         async with EmbeddedBroker([]) as broker:
             for turns in range(40):
-                transport = make_transport("gmqtt", broker.address, f"c{turns}", lambda *_: None)
+                transport = make_transport("builtin", broker.address, f"c{turns}", lambda *_: None)
                 opening = asyncio.create_task(transport.open())
                 for _ in range(turns):
                     await asyncio.sleep(0)

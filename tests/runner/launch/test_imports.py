@@ -23,7 +23,7 @@ def test_help_imports_nothing_heavy(arguments):
         "import contextlib\nfrom vicinal._cli.entry_point import main\n"
         f"with contextlib.suppress(SystemExit): main({arguments!r})"
     )
-    heavy = {"numpy", "networkx", "pydantic", "pyarrow", "rich", "gmqtt", "aiomqtt", "msgpack", "yaml"}
+    heavy = {"numpy", "networkx", "pydantic", "pyarrow", "rich", "aiomqtt", "msgpack", "yaml"}
     assert imported(code) & heavy == set()
 
 
@@ -33,7 +33,7 @@ def test_agent_imports_only_what_it_needs():
         "import vicinal.node._process.control_socket, vicinal.node.__main__, "
         "vicinal.mechanisms.goods._protocol.agent\n"
         "import vicinal.broker.mqtt; from vicinal.broker.transport import Address\n"
-        "vicinal.broker.mqtt.make_transport('gmqtt', Address('h', 1), 'c', print)"
+        "vicinal.broker.mqtt.make_transport('builtin', Address('h', 1), 'c', print)"
     )
     assert "numpy" in modules  # positive control: imports are detected
     assert (

@@ -79,7 +79,7 @@ class Intruder:
         self.heard = []
         self.lost = []
         self.transport = make_transport(
-            "gmqtt",
+            "builtin",
             replace(address, user=user, password=password),
             secrets.token_hex(8),
             lambda *message: self.heard.append(message),

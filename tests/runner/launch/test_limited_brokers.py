@@ -19,7 +19,7 @@ from vicinal.broker.transport import BrokerError
 from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.runner._launch import external_broker
 
-both_clients = pytest.mark.parametrize("client", ["gmqtt", "aiomqtt"])
+both_clients = pytest.mark.parametrize("client", ["builtin", "aiomqtt"])
 WIDE_VOTE = """
 topology = { generator = "star", agents = 3 }
 environment = { kind = "alternatives", alternatives = 250, scores = { uniform = [0.0, 1.0] } }
@@ -93,7 +93,7 @@ async def mosquitto_with(setting, tmp_path):
 async def test_the_probe_names_a_setting_of_mosquitto(setting, message, tmp_path):
     async with mosquitto_with(setting, tmp_path) as address:
         with pytest.raises(BrokerError, match=message):
-            await external_broker.check_broker_features(address, "gmqtt", "r", connections=10)
+            await external_broker.check_broker_features(address, "builtin", "r", connections=10)
 
 
 @pytest.mark.extended("starts real processes")
@@ -116,7 +116,7 @@ async def test_the_probe_finds_a_size_limit(limits, found):
 
 
 def find_size_limit(address):
-    return BrokerProbe(address, "gmqtt", "r/t", external_broker.PROBE_TIMEOUT).find_size_limit(3000)
+    return BrokerProbe(address, "builtin", "r/t", external_broker.PROBE_TIMEOUT).find_size_limit(3000)
 
 
 @both_clients
@@ -130,7 +130,7 @@ async def test_a_long_step_needs_its_keep_alive_before_the_start(client):
 async def test_a_run_without_wills_does_not_require_them():
     async with LimitedBroker(wills="close") as broker:
         await external_broker.check_broker_features(
-            broker.address, "gmqtt", "r", wills=False, warn=pytest.fail
+            broker.address, "builtin", "r", wills=False, warn=pytest.fail
         )
 
 
@@ -139,7 +139,7 @@ async def test_a_silently_ignored_feature_is_a_warning(feature, message, monkeyp
     monkeypatch.setattr(external_broker, "PROBE_TIMEOUT", 2.0)
     warnings = []
     async with LimitedBroker(**{feature: "ignore"}) as broker:
-        await external_broker.check_broker_features(broker.address, "gmqtt", "r", warn=warnings.append)
+        await external_broker.check_broker_features(broker.address, "builtin", "r", warn=warnings.append)
     (warning,) = warnings
     assert message in warning
 
@@ -151,7 +151,7 @@ async def test_one_lost_message_is_no_size_limit():
             self.payload = 10_000
 
     async with Unlucky(payload=0, oversized="ignore") as broker:
-        assert await BrokerProbe(broker.address, "gmqtt", "r/t", 30).find_size_limit(3000) is None
+        assert await BrokerProbe(broker.address, "builtin", "r/t", 30).find_size_limit(3000) is None
 
 
 @pytest.mark.extended("starts real processes")

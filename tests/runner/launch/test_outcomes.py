@@ -188,7 +188,7 @@ def test_directory_holds_what_is_documented(by_function):
     assert load_scenario(out / "resolved.json").hash == loaded.hash
     meta = json.loads((out / "meta.json").read_text())
     assert (meta["run"], meta["hash"], meta["seed"]) == (first.run, loaded.hash, loaded.spec.seed)
-    assert {"vicinal", "numpy", "gmqtt"} <= meta["versions"].keys()
+    assert {"vicinal", "numpy", "msgpack"} <= meta["versions"].keys()
     result = json.loads((out / "result.json").read_text())
     assert outcome(result) == outcome(first)
     assert result["run_dir"] == str(out)

@@ -41,7 +41,7 @@ def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -
     config = {
         "run": "r",
         "directory": str(directory),
-        "client": "gmqtt",
+        "client": "builtin",
         "client_id": "recorder",
         "user": None,
         "password": None,

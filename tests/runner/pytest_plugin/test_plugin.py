@@ -107,7 +107,7 @@ async def test_test_can_start_its_own_broker(embedded_broker):
     grant = Grant("ann", "secret", (topic,), (topic,))
     async with embedded_broker([grant]) as broker:
         address = Address(broker.address.host, broker.address.port, "ann", "secret")
-        transport = make_transport("gmqtt", address, "ann-1", lambda topic, payload: None)
+        transport = make_transport("builtin", address, "ann-1", lambda topic, payload: None)
         await transport.open()
         await transport.subscribe([topic])
         await transport.close()

@@ -66,7 +66,7 @@ async def test_observer_receives_measurements_and_statuses_and_cannot_publish() 
                 if len(heard["observer"]) >= 2 and heard["agent"]:
                     all_came.set()
 
-            transport = make_transport("gmqtt", address, name, receive)
+            transport = make_transport("builtin", address, name, receive)
             await transport.open()
             await transport.subscribe(filters)
             return transport

@@ -104,7 +104,7 @@ def test_a_run_that_goes_on_and_a_file_that_cannot_be_written_are_refused(
     assert "run.html: cannot be written" in capsys.readouterr().err
     shutil.copytree(recorded, tmp_path / "run")
     (tmp_path / "run" / "result.json").unlink()
-    directory.mark_run_live(tmp_path / "run", client="gmqtt")
+    directory.mark_run_live(tmp_path / "run", client="builtin")
     assert main(["page", str(tmp_path / "run"), "--save", str(tmp_path / "run.html")]) == 2
     assert "the run is still in progress" in capsys.readouterr().err
     assert not (tmp_path / "run.html").exists()

@@ -162,10 +162,10 @@ def test_run_that_was_killed_is_shown_as_far_as_it_went(recorded: Path, tmp_path
 
 def test_run_counts_as_live_while_its_runner_is_alive(tmp_path: Path) -> None:
     assert scene.read_live_info(tmp_path) is None
-    directory.mark_run_live(tmp_path, client="gmqtt")
+    directory.mark_run_live(tmp_path, client="builtin")
     live = scene.read_live_info(tmp_path)
     assert live is not None
-    assert live["client"] == "gmqtt"
+    assert live["client"] == "builtin"
     assert (tmp_path / "live.json").stat().st_mode & 0o777 == 0o600
     directory.mark_run_ended(tmp_path)
     assert scene.read_live_info(tmp_path) is None

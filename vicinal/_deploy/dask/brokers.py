@@ -189,7 +189,7 @@ async def _wait_until_accepting(address: Address, serving: Future[object]) -> No
             task_exit = await serving
             reason = task_exit.said if task_exit else "its worker has closed"
             raise UserError(f"the server at {address} did not start: {reason}")
-        transport = make_transport("gmqtt", address, secrets.token_hex(8), lambda topic, payload: None)
+        transport = make_transport("builtin", address, secrets.token_hex(8), lambda topic, payload: None)
         try:
             await transport.open()
         except BadCertificate as error:

@@ -45,6 +45,7 @@ from vicinal._show.page.watch import (
 from vicinal._show.returned_agents import include_return_values
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
+from vicinal.broker.mqtt import read_stored_client
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.errors import UserError
 from vicinal.interface._run_data.record import align_final_epochs, select_rows
@@ -418,7 +419,8 @@ class RunFollower:
         observer = live["observer"]
         address = Address.at(live["broker"], observer["user"], observer["password"])
         client_id = f"{observer['client_id']}-{time.time_ns():x}"  # unique for each page
-        connection = ReconnectingConnection(live["client"], address, client_id, self.receive)
+        client = read_stored_client(live["client"])
+        connection = ReconnectingConnection(client, address, client_id, self.receive)
         try:
             await connection.keep(
                 [topics.all_telemetry(self._run_id), topics.all_status(self._run_id)],

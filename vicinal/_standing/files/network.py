@@ -40,6 +40,7 @@ from vicinal.interface.section import Section
 from vicinal.node.protocol.imports import import_object
 from vicinal.topologies import scenario
 from vicinal.topologies._loading.first_defaults import refuse_first_defaults
+from vicinal.topologies._loading.stored_scenarios import upgrade_stored_client
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies._user_code.loading import name_mechanism_after_function
 from vicinal.topologies.model import Scenario, fill_default_plugins
@@ -208,6 +209,8 @@ def parse_network(
     The file in an operator's folder ``is_stored``. It may have ``defaults = 1``, so that it can be updated.
     """
     data = copy.deepcopy(dict(tables))
+    if is_stored or "revision" in data:  # vicinal has written it
+        upgrade_stored_client(data)
     origins = apply_overrides(data, overrides)
     with scenario.as_scenario_errors(path, data, origins):
         if not is_stored:

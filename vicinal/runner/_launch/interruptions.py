@@ -41,7 +41,7 @@ class InterruptionLog:
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         self.broker: Address | None = None
-        self.client: ClientLibrary = "gmqtt"
+        self.client: ClientLibrary = "builtin"
         self.rules: Mapping[str, Any] = {}
         self._warn = warn
         self._notices = set[str]()

@@ -37,7 +37,7 @@ class Net:
 
     async def connect(self, grant: access.Grant, *topics: str, will: Will | None = None) -> Client:
         address = replace(self.proxy.address, user=grant.user, password=grant.password)
-        client = Client(partial(make_transport, "gmqtt"), address, will)
+        client = Client(partial(make_transport, "builtin"), address, will)
         self.clients.append(client)
         await client.transport.open()
         await client.transport.subscribe(topics)

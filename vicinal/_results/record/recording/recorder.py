@@ -394,7 +394,7 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     hide_reset_tracebacks()
     if "--prestarted" in sys.argv:  # the configuration is still some way off
-        for module in ("pyarrow.parquet", "vicinal.broker.gmqtt_client"):
+        for module in ("pyarrow.parquet", "vicinal.broker.builtin_client"):
             importlib.import_module(module)
     try:
         return 0 if asyncio.run(_main()) else children.FAILURE_EXIT_CODE

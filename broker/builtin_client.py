@@ -1,28 +1,19 @@
-"""The default transport: gmqtt with a fast path for PUBLISH packets.
+"""The default transport: the part of an MQTT 3.1.1 client that agents need, which is QoS 0 in clean sessions.
 
-gmqtt passes each received packet through a StreamReader, a coroutine, a Package object, logging, a property
-parser and callback inspection, and writes each outgoing packet separately. This adapter passes PUBLISH
-packets from the socket callback straight to ``on_message``, and combines all messages from one event loop
-iteration into one write. gmqtt still handles CONNECT, SUBSCRIBE and keep-alive. The adapter depends on
-gmqtt's internals, so pyproject.toml caps its version.
+It passes PUBLISH packets from the socket callback straight to ``on_message``, and combines all messages from
+one event loop iteration into one write. That takes a fraction of the CPU time of a general library.
 """
 
 import asyncio
 import functools
-import logging
 import socket
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import cast
 
-import gmqtt
-from gmqtt.mqtt.connection import MQTTConnection
-from gmqtt.mqtt.constants import MQTTv311
-from gmqtt.mqtt.handler import MQTTConnectError
-from gmqtt.mqtt.package import Package
-from gmqtt.mqtt.protocol import MQTTProtocol
-
+from vicinal.broker import _mqtt_packets as packets
 from vicinal.broker import tls
+from vicinal.broker._mqtt_packets import PUBLISH, TYPE_AND_QOS, encode_publish_header
 from vicinal.broker._subscribing import subscribe_in_batches
 from vicinal.broker.transport import (
     MAX_PACKETS_PER_TURN,
@@ -31,13 +22,8 @@ from vicinal.broker.transport import (
     BrokerRefused,
     BrokerUnreachable,
     OnLost,
-    OnMessage,
     Transport,
 )
-from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
-
-if TYPE_CHECKING:
-    import ssl
 
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
@@ -46,83 +32,85 @@ KEEPALIVE = 30
 _MAX_BATCH_SECONDS = 0.02
 # For the same reason, a reply is sent at once if it alone took this long, as the step of a host group does.
 _SLOW_REPLY_SECONDS = 0.0003
-# The CONNACK code of a broker that is starting or stopping. The client should retry later.
-_SERVER_UNAVAILABLE_CODE = 3
-# MQTT 3.1.1 has no code for a keep-alive that is too long, so Mosquitto answers with this one.
-_IDENTIFIER_REJECTED_CODE = 2
 # Seconds to wait for a clean disconnect if the broker has stopped reading.
 CLOSE_TIMEOUT = 5.0
-
-# Silence gmqtt's logger, because this adapter raises its errors as exceptions.
-_SILENT_LOGGER = logging.getLogger(f"{__name__}.gmqtt")
-_SILENT_LOGGER.setLevel(logging.CRITICAL)
+# CONNECT and CONNACK have no packet id, so this number, which no packet may have, stands for one.
+_CONNECT_ID = 0
 
 
-class GmqttTransport(Transport):
-    """An MQTT 3.1.1 ``Transport`` that uses gmqtt.
+class BuiltinTransport(Transport):
+    """An MQTT 3.1.1 ``Transport`` that needs only asyncio.
 
     An exception from ``on_message`` is a bug that must not be hidden. It goes to the event loop's exception
     handler, closes the connection and triggers ``on_lost``.
     """
 
-    _client: _GmqttClient | None = None
     _link: _MqttStreamProtocol | None = None  # the open connection
 
     async def open(self, timeout: float = 5.0) -> None:
         """Connect, and wait up to ``timeout`` seconds for the broker to accept the connection."""
-        client = _GmqttClient(self)
-        tls_context = tls.context(self.address) if self.address.tls else False
-        hint = tls.DISCONNECT_HINT if self.address.tls else ""
-        keepalive = self.workload.keepalive(KEEPALIVE)
+        address = self.address
+        link = _MqttStreamProtocol(self)
+        tls_context = tls.context(address) if address.tls else None
+        hint = tls.DISCONNECT_HINT if address.tls else ""
+        connect = packets.encode_connect(self.client_id, address, self.will, link.keepalive)
         try:
             async with asyncio.timeout(timeout):
-                await client.connect(self.address.host, self.address.port, tls_context, keepalive, MQTTv311)
-            if (reason := client.link.lost) is not None:
+                loop = asyncio.get_running_loop()
+                await loop.create_connection(lambda: link, address.host, address.port, ssl=tls_context)
+                link.made = True
+                answer = await link.ask(_CONNECT_ID, connect)
+            if answer is not None and (code := answer[0]):
+                raise self._explain_refusal(code, link.keepalive)
+            if (reason := link.lost) is not None:
                 # A broker's rejection of the client certificate arrives only after the TLS handshake.
-                certificate_error = tls.explain_tls_error(reason, self.address) if self.address.tls else None
+                certificate_error = tls.explain_tls_error(reason, address) if address.tls else None
                 raise certificate_error or BrokerUnreachable(
-                    f"{self.address}: connection lost before CONNACK: {reason}{hint}"
+                    f"{address}: connection lost before CONNACK: {reason}{hint}"
                 )
-            self._client = client
-            self._link = client.link
-            self._link.on_lost = self._on_connection_lost
+            self._link = link
+            link.on_lost = self._on_connection_lost
         except TimeoutError:
-            raise BrokerUnreachable(f"{self.address}: no answer within {timeout:g} s") from None
+            raise BrokerUnreachable(f"{address}: no answer within {timeout:g} s") from None
         except OSError as error:
-            certificate_error = tls.explain_tls_error(error, self.address) if self.address.tls else None
+            certificate_error = tls.explain_tls_error(error, address) if address.tls else None
             hint = hint if isinstance(error, ConnectionResetError) else ""
-            raise certificate_error or BrokerUnreachable(f"{self.address}: {error}{hint}") from None
-        except MQTTConnectError as error:
-            text = self.address._describe_refusal(error.message)
-            if error._code == _IDENTIFIER_REJECTED_CODE:
-                text += f"; {_describe_connect_requirements(keepalive)}"
-            refused = BrokerRefused(text)
-            refused.transient = error._code == _SERVER_UNAVAILABLE_CODE
-            raise refused from None
+            raise certificate_error or BrokerUnreachable(f"{address}: {error}{hint}") from None
         finally:
             if self._link is None:
-                await client.link.abort()
+                await link.abort()
+
+    def _explain_refusal(self, code: int, keepalive: int) -> BrokerRefused:
+        reason = packets.REFUSALS.get(code, f"code {code}")
+        text = self.address._describe_refusal(f"Connection Refused: {reason}")
+        # MQTT 3.1.1 has no code for a keep-alive that is too long, so Mosquitto answers with this one.
+        if code == packets.IDENTIFIER_REJECTED:
+            text += f"; {_describe_connect_requirements(keepalive)}"
+        refused = BrokerRefused(text)
+        refused.transient = code == packets.SERVER_UNAVAILABLE  # the broker is starting or stopping
+        return refused
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
         """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
         await subscribe_in_batches(self, topics, functools.partial(self._subscribe, timeout=timeout))
 
     async def _subscribe(self, topics: Sequence[str], timeout: float) -> Sequence[int]:
-        client, link = self._client, self._link
-        if client is None or link is None or link.lost is not None:
+        link = self._link
+        if link is None or link.lost is not None:
             raise BrokerUnreachable(f"{self.address}: cannot subscribe, not connected")
-        answer: asyncio.Future[Sequence[int]] = asyncio.get_running_loop().create_future()
-        mid = client.subscribe([gmqtt.Subscription(topic) for topic in topics])
-        # Clear gmqtt's list of topic filters, because gmqtt would scan the whole list for each SUBACK.
-        client.subscriptions.clear()
-        client.awaited[mid] = answer
+        packet_id = link.take_packet_id()
         try:
             async with asyncio.timeout(timeout):
-                return await answer
+                codes = await link.ask(packet_id, packets.encode_subscribe(packet_id, topics))
         except TimeoutError:
             raise BrokerUnreachable(f"{self.address}: SUBSCRIBE unanswered for {timeout:g} s") from None
-        finally:
-            client.awaited.pop(mid, None)
+        if codes is None:
+            raise BrokerUnreachable(f"{self.address}: connection lost: {link.lost}")
+        if len(codes) != len(topics):
+            raise BrokerUnreachable(
+                f"{self.address}: SUBACK has {len(codes)} codes for {len(topics)} topic filters"
+            )
+        return codes
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Queue a message for sending. Count it as dropped if the connection is down or the buffer
@@ -135,10 +123,9 @@ class GmqttTransport(Transport):
         """Send the queued messages and disconnect cleanly, so that the broker does not publish the
         last will.
         """
-        client, link = self._client, self._link
-        if client is None or link is None:
+        if (link := self._link) is None:
             return
-        self._client = self._link = None
+        self._link = None
         link.on_lost = None
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT):
@@ -153,109 +140,92 @@ class GmqttTransport(Transport):
             await self._link.abort()
 
     def _on_connection_lost(self, reason: str) -> None:
-        for answer in self._client.awaited.values() if self._client is not None else ():
-            if not answer.done():
-                answer.set_exception(BrokerUnreachable(f"{self.address}: connection lost: {reason}"))
         if self.on_lost is not None:
             self.on_lost(f"{self.address}: {reason}")
 
 
-class _GmqttClient(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
-    """A gmqtt client that uses ``_MqttStreamProtocol`` as its connection and never reconnects.
-
-    Attributes:
-        link: the connection, which exists even before it is established.
-        awaited: packet id of each pending SUBSCRIBE -> the future for its SUBACK.
-    """
-
-    def __init__(self, owner: GmqttTransport) -> None:
-        will = owner.will
-        message = gmqtt.Message(will.topic, will.payload, qos=0, retain=True) if will is not None else None
-        super().__init__(owner.client_id, clean_session=True, will_message=message, logger=_SILENT_LOGGER)
-        if owner.address.user is not None:
-            self.set_auth_credentials(owner.address.user, owner.address.password)
-        self.awaited: dict[int, asyncio.Future[Sequence[int]]] = {}
-        self.on_subscribe = _GmqttClient._on_suback
-        self.link = _MqttStreamProtocol(self, owner.on_message, owner.workload)
-
-    def _on_suback(self, mid: int, codes: Sequence[int], properties: object) -> None:
-        answer = self.awaited.get(mid)
-        if answer is not None and not answer.done():
-            answer.set_result(codes)
-
-    async def _create_connection(
-        self, host: str, port: int, ssl: ssl.SSLContext | bool, clean_session: bool, keepalive: int
-    ) -> MQTTConnection:
-        await asyncio.get_running_loop().create_connection(lambda: self.link, host, port, ssl=ssl)
-        self.link.made = True
-        return self.link.connection
-
-    async def reconnect(self, delay: bool = False) -> None:
-        """Disable gmqtt's automatic reconnection, as the ``Transport`` interface requires."""
-
-
-class _GmqttConnection(MQTTConnection):  # type: ignore[misc]  # gmqtt ships no types
-    """A gmqtt connection that is aborted when its keep-alive expires."""
-
-    async def close(self) -> None:
-        """Abort the connection. gmqtt's version waits for a stalled broker to drain the write buffer."""
-        if self._protocol.lost is None:
-            silent = time.monotonic() - self._last_data_in >= 2 * self.keepalive
-            self._protocol._fail_connection(
-                "keep-alive timeout" if silent else "the client closed the connection"
-            )
-
-
-class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
+class _MqttStreamProtocol(asyncio.Protocol):
     """The asyncio protocol for one MQTT connection.
 
     Attributes:
         lost: the reason why the connection ended, or None.
         made: whether ``create_connection`` has completed.
         on_lost: called with the reason when the connection ends.
+        keepalive: the seconds that CONNECT states.
     """
 
-    def __init__(
-        self, client: _GmqttClient, on_message: OnMessage, workload: Workload = DEFAULT_WORKLOAD
-    ) -> None:
-        super().__init__(
-            connection_state=client._connection_state, id_generator=client._package_handler.id_generator
-        )
+    _transport: asyncio.Transport
+
+    def __init__(self, owner: Transport) -> None:
         self.lost: str | None = None
         self.made = False
         self.on_lost: OnLost | None = None
-        self._client = client
-        self._on_message = on_message
-        self._keepalive = workload.keepalive(KEEPALIVE)
-        self._packet_limit = workload.scale(PACKET_LIMIT)
-        self._write_limit = workload.scale(WRITE_LIMIT)
+        self.keepalive = owner.workload.keepalive(KEEPALIVE)
+        self._on_message = owner.on_message
+        self._packet_limit = owner.workload.scale(PACKET_LIMIT)
+        self._write_limit = owner.workload.scale(WRITE_LIMIT)
+        self._loop = asyncio.get_running_loop()
+        self._closed: asyncio.Future[None] = self._loop.create_future()
+        self._ping_timer: asyncio.TimerHandle | None = None  # None until the connection is made
+        self._packet_id = 0
+        self._answers: dict[int, asyncio.Future[bytes | None]] = {}  # by the packet id of the request
         self._incomplete = bytearray()  # undispatched input: a partial packet, or a backlog
         self._expected = 0  # the length of the partial packet, if known
         self._out: list[bytes] = []  # output of the current event loop iteration
         self._room = 0  # The number of bytes that still fit in the write buffer.
-
-        # `_input_paused` is true while reading from the socket is paused. It is not named `_paused`, because
-        # asyncio uses that attribute for paused writing.
         self._reading = self._input_paused = False
         self._read_at = self._replied_at = 0.0
 
-    @property
-    def connection(self) -> Any:
-        """The gmqtt connection object, which handles keep-alive and all packets except PUBLISH."""
-        return self._connection
-
-    def connection_made(self, transport: asyncio.Transport) -> None:
-        # Do not call the base method, which would start gmqtt's reading coroutine.
-        self._transport = transport
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast("asyncio.Transport", transport)
         if (sock := transport.get_extra_info("socket")) is not None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        _GmqttConnection(
-            transport, self, True, self._keepalive, self._client._package_handler, _SILENT_LOGGER
-        )
+        self._read_at = time.monotonic()
+        self._ping_timer = self._loop.call_later(self.keepalive / 2, self._ping)
+
+    def _ping(self) -> None:
+        """Keep the connection alive, or abort it if the broker has left the earlier pings unanswered."""
+        if time.monotonic() - self._read_at >= 2 * self.keepalive:
+            return self._fail_connection("keep-alive timeout")
+        self._write_control_packet(packets.PINGREQ_PACKET)
+        self._ping_timer = self._loop.call_later(self.keepalive / 2, self._ping)
+
+    def _stop_pinging(self) -> None:
+        if self._ping_timer is not None:
+            self._ping_timer.cancel()
+
+    def take_packet_id(self) -> int:
+        """Return the id for the next SUBSCRIBE."""
+        self._packet_id = self._packet_id % packets.MAX_PACKET_ID + 1
+        return self._packet_id
+
+    async def ask(self, packet_id: int, packet: bytes) -> bytes | None:
+        """Send CONNECT or SUBSCRIBE, and return the answer's codes, or None if the connection ends first."""
+        if self.lost is not None:
+            return None
+        answer = self._answers[packet_id] = self._loop.create_future()
+        try:
+            self._write_control_packet(packet)
+            return await answer
+        finally:
+            del self._answers[packet_id]
+
+    def _answer(self, packet_id: int, codes: bytes | None) -> None:
+        # Nobody waits for an answer that comes after its timeout.
+        if (answer := self._answers.get(packet_id)) is not None and not answer.done():
+            answer.set_result(codes)
+
+    def _receive_control_packet(self, kind: int, content: bytes) -> None:
+        """Handle any packet but a PUBLISH at QoS 0. One that a broker must not send ends the connection."""
+        if kind == packets.CONNACK and len(content) == 2:
+            self._answer(_CONNECT_ID, content[1:])
+        elif kind == packets.SUBACK and len(content) > 2 and (packet_id := int.from_bytes(content[:2])):
+            self._answer(packet_id, content[2:])
+        elif kind != packets.PINGRESP or content:
+            self._fail_connection(f"the broker sent an unexpected packet, which begins with {kind:#04x}")
 
     def data_received(self, data: bytes) -> None:
         data = bytes(data)  # Windows' loop passes a bytearray
-        self._connection._last_data_in = time.monotonic()
         if self._input_paused:  # this data was read before pause_reading took effect
             self._incomplete += data
         else:
@@ -335,7 +305,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
             packets_left -= 1
             kind = data[start]
             # Match a PUBLISH packet at QoS 0, retained or not. All subscriptions use QoS 0.
-            if kind & 0xF6 == 0x30:
+            if kind & TYPE_AND_QOS == PUBLISH:
                 topic_start = body + 2
                 payload_start = topic_start + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
                 if payload_start > stop:
@@ -344,7 +314,9 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
                     data[topic_start:payload_start].decode("utf-8", "replace"), data[payload_start:stop]
                 )
             else:
-                self._connection.put_package(Package(kind, data[body:stop]))
+                self._receive_control_packet(kind, data[body:stop])
+                if self.lost is not None:
+                    return
             start = stop
         if start < end:
             self._incomplete += data[start:]
@@ -356,11 +328,11 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         if self.lost is None:
             self.lost = str(exc) if exc is not None else "the broker closed the connection"
         self._out.clear()
-        self._connection._keep_connection_callback.cancel()
+        self._stop_pinging()
         if not self._closed.done():
             self._closed.set_result(None)
-        # Wake up Client.connect, which would otherwise wait for CONNACK forever.
-        self._client._connack_received.set()
+        for packet_id in self._answers:
+            self._answer(packet_id, None)
         if self.on_lost is not None:
             self.on_lost(self.lost)
 
@@ -373,7 +345,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
             self._room = self._write_limit - self._transport.get_write_buffer_size()
             if not self._reading:
                 self._loop.call_soon(self.flush)
-        head = _encode_publish_header(topic, len(payload), retain)
+        head = encode_publish_header(topic, len(payload), retain)
         room = self._room - len(head) - len(payload)
         if room < 0:
             return False
@@ -390,14 +362,13 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
     def flush(self) -> None:
         """Write all queued packets to the socket in one call."""
         if self._out:
-            self._connection._last_data_out = time.monotonic()
             self._transport.write(b"".join(self._out))
             self._out.clear()
 
-    def write_data(self, data: bytes) -> None:
-        """Write one of gmqtt's control packets, after any queued messages."""
+    def _write_control_packet(self, packet: bytes) -> None:
+        """Write a packet at once, after any queued messages."""
         if self.lost is None:
-            self._out.append(bytes(data))
+            self._out.append(packet)
             self.flush()
 
     async def disconnect_cleanly(self) -> None:
@@ -407,7 +378,8 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         unread input. Only the write side is closed, and reading continues.
         """
         if self.lost is None:
-            self._connection.send_disconnect()
+            self._stop_pinging()
+            self._write_control_packet(packets.DISCONNECT_PACKET)
             if self._transport.can_write_eof():
                 try:
                     self._transport.write_eof()
@@ -417,7 +389,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
 
     async def abort(self) -> None:
         """Abort the connection, if any, without sending DISCONNECT."""
-        if self._transport is not None and not self._closed.done():
+        if self._ping_timer is not None and not self._closed.done():
             self._transport.abort()
             if self.made:  # uvloop never calls connection_lost for a cancelled connection attempt
                 await self._closed
@@ -425,20 +397,6 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
     def _fail_connection(self, reason: str) -> None:
         self.lost = reason
         self._transport.abort()
-
-
-# Cache the headers, since most messages of a run share a few topics and lengths.
-@functools.lru_cache(maxsize=4096)
-def _encode_publish_header(topic: str, payload_size: int, retain: bool) -> bytes:
-    """Return the header of a QoS 0 PUBLISH packet, including the topic."""
-    name = topic.encode()
-    size = 2 + len(name) + payload_size
-    head = bytearray([0x31 if retain else 0x30])
-    while size >= 0x80:
-        head.append(size & 0x7F | 0x80)
-        size >>= 7
-    head.append(size)
-    return bytes(head + len(name).to_bytes(2, "big") + name)
 
 
 def _describe_connect_requirements(keepalive: int) -> str:

@@ -1,0 +1,36 @@
+"""Test that stored data may call the default MQTT client gmqtt, and that a user's scenario may not."""
+
+import json
+import shutil
+
+import pytest
+
+from tests.released.stored import HERE, NEWEST
+from vicinal.interface.errors import ScenarioError
+from vicinal.node._process.standalone import read_start_message
+from vicinal.topologies import load_scenario
+
+LAB = HERE / "fc5f69a4/machines"
+
+
+def test_a_stored_run_gets_the_default_client_and_keeps_its_hash():
+    run = NEWEST / "runs/gossip"
+    assert '"client": "gmqtt"' in (run / "resolved.json").read_text()
+    loaded = load_scenario(run / "resolved.json")
+    assert loaded.spec.broker.client == "builtin"
+    assert loaded.hash == json.loads((run / "meta.json").read_text())["hash"]
+
+
+def test_a_stored_start_message_gets_the_default_client():
+    assert read_start_message(LAB / "agent-pi1/no-secrets/part.json")["client"] == "builtin"
+
+
+def test_a_scenario_that_names_gmqtt_loads_only_in_the_directory_of_its_run(tmp_path):
+    file = tmp_path / "scenario.toml"
+    text = load_scenario("star-9").text
+    file.write_text(f'broker.client = "gmqtt"\n{text}')
+    with pytest.raises(ScenarioError, match=r"broker.client.*did you mean builtin"):
+        load_scenario(file)
+    assert load_scenario(file, ["broker.client=builtin"]).spec.broker.client == "builtin"
+    shutil.copy(NEWEST / "runs/gossip/meta.json", tmp_path)
+    assert load_scenario(file).spec.broker.client == "builtin"
