@@ -46,6 +46,7 @@ def refuse_signal_handler(*arguments):
 
 
 hide(LINUX)
+os.process_cpu_count = os.cpu_count  # as on systems without affinities
 os.environ["VICINAL_START"] = "spawn"  # the default on both systems
 if os.environ["PRETEND_SYSTEM"] == "windows":
     # ``os.statvfs`` stays, because ``shutil.disk_usage`` needs it here.
