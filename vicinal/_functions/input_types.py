@@ -2,13 +2,14 @@
 
 import dataclasses
 import functools
+import sys
 import typing
 from collections.abc import Mapping
 from typing import Any, TypeVar, get_args, get_origin
 
 from pydantic import TypeAdapter
 
-from vicinal._base.annotations import read_hints
+from vicinal._base.annotations import expand_alias, read_hints
 from vicinal.interface import plugins
 from vicinal.interface._declarations.unknown_types import allow_unknown_types
 from vicinal.interface.direct import DirectMechanism
@@ -30,7 +31,10 @@ def find_input_type(mechanism: type) -> Any:
 def build_input_adapter(mechanism: type) -> TypeAdapter[Any]:
     """Return the validator of a mechanism's inputs. It is cached, since a search needs it for each run."""
     adapter = TypeAdapter[Any](find_input_type(mechanism))
-    allow_unknown_types(lambda unknown: adapter.rebuild(_types_namespace=unknown))
+    # These resolve a type that is given as text, as in `DirectMechanism["Bid"]`.
+    modules = (sys.modules.get(owner.__module__) for owner in reversed(mechanism.__mro__))
+    names = {name: value for module in filter(None, modules) for name, value in vars(module).items()}
+    allow_unknown_types(lambda unknown: adapter.rebuild(_types_namespace=names | unknown))
     return adapter
 
 
@@ -40,7 +44,7 @@ def list_record_fields(section: object) -> list[str] | None:
     """
     name = section.get("name") if isinstance(section, dict) else None
     try:
-        kind = find_input_type(type(plugins.load_mechanism(str(name))))
+        kind = expand_alias(find_input_type(type(plugins.load_mechanism(str(name)))))
     except KeyError:  # validating the section reports the unknown name
         return None
     if typing.is_typeddict(kind):

@@ -7,6 +7,7 @@ from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
+from vicinal._base.annotations import keep_hints_readable
 from vicinal._base.spelling import format_count
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._results.judge.attribute_hints import explain_attribute, explain_unsolved
@@ -130,6 +131,7 @@ class _DictWithMechanism(dict[str, Any]):
         return dict, (dict(self),)
 
 
+@keep_hints_readable  # users get a result without looking up its class
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result(RunStatistics):
     """The result of a finished run, with the same data that ``--json`` prints.

@@ -2,16 +2,24 @@
 
 from collections.abc import Iterator
 from types import UnionType
-from typing import Annotated, Any, Union, get_args, get_origin
+from typing import Annotated, Any, TypeAliasType, Union, get_args, get_origin
+
+from vicinal._base.annotations import expand_alias
 
 
-def mentions_tuple(kind: Any) -> bool:
-    """Return whether an annotation has a tuple at any depth."""
-    return (get_origin(kind) or kind) is tuple or any(map(mentions_tuple, get_args(kind)))
+def mentions_tuple(kind: Any, aliases: tuple[object, ...] = ()) -> bool:
+    """Return whether an annotation has a tuple at any depth. It is a part of these ``aliases``."""
+    origin = get_origin(kind) or kind
+    parts = get_args(kind)
+    if isinstance(origin, TypeAliasType) and origin not in aliases:  # an alias may name itself
+        aliases = (*aliases, origin)
+        parts = (*parts, expand_alias(origin))
+    return origin is tuple or any(mentions_tuple(part, aliases) for part in parts)
 
 
 def read_arrays_as_tuples(value: Any, kind: Any) -> Any:
     """Return JSON data with a tuple for each list at whose place the annotation ``kind`` has one."""
+    kind = expand_alias(kind)
     origin = get_origin(kind) or kind
     members = get_args(kind)
     if origin is Annotated:

@@ -9,6 +9,7 @@ Use it in a test like this:
 Every check is seeded and needs no network. docs/guides/adding-a-mechanism.md has a worked example.
 """
 
+from vicinal._base.annotations import keep_hints_readable
 from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
 from vicinal.mechanisms.testing.claim_checks import check_claims
 from vicinal.mechanisms.testing.contract_checks import check_mechanism
@@ -41,3 +42,6 @@ __all__ = [
     "round_number_case",
     "undetected_alterations",
 ]
+
+for _name in __all__:
+    keep_hints_readable(globals()[_name])
