@@ -34,6 +34,12 @@ _LOG_VERSION = 2
 _ENTRY_HEADER = struct.Struct("<II")
 # An entry may have as many bytes as its header can state. One of a log holds all messages of a round.
 ENTRY_LIMIT = (1 << 32) - 1
+# A file of this name says that the stores beside it end with their run, so that nobody would open them after
+# a machine crash. Only a local run writes it, so all other stores are synced.
+TEMPORARY_MARKER = "temporary-stores"
+# In a temporary store, an async agent's states are appended to their file, up to this many bytes. Replacing a
+# file costs over ten times as much, even without a sync. The limit, a plain choice, bounds the disk space.
+_MAX_APPENDED_BYTES = 1 << 18
 
 
 class StoreMismatch(OSError, VicinalError):
@@ -133,9 +139,14 @@ class DiscardingStore(MemoryStore):
         """Discard the messages of a round."""
 
 
+def is_temporary_store(directory: Path) -> bool:
+    """Return whether a store ends with its run, and therefore need not be synced."""
+    return (directory.parent / TEMPORARY_MARKER).is_file()
+
+
 class DiskStore:
     """An agent's crash-recovery storage, kept in up to four files. It survives a process crash and, if
-    ``sync`` is set, a machine crash.
+    ``sync`` is set, a machine crash. Beside a ``TEMPORARY_MARKER``, nothing is synced.
 
     Args:
         directory: the store's own folder, created with mode 0700 at the first write.
@@ -149,8 +160,10 @@ class DiskStore:
         self._inputs = inputs
         self.directory = directory
         self.identity = identity
-        self.sync = sync
+        self._is_temporary = is_temporary_store(directory)
+        self.sync = sync and not self._is_temporary
         self._log = -1
+        self._room_for_values = 0  # the first write replaces the file, which may end with a torn record
         self._saved_costs = (0, 0)  # the length and the CRC-32 of the costs that the snapshot counts on
 
     def load(self) -> tuple[int, StoredState | None]:
@@ -216,9 +229,21 @@ class DiskStore:
         return values
 
     def save_values(self, values: tuple[object, ...]) -> None:
-        """Replace the state of an async agent, which has no snapshot or log, atomically and durably."""
+        """Replace the state of an async agent, which has no snapshot or log, atomically."""
+        record = _encode_entry((VERSION, self.identity, values))
+        if len(record) <= self._room_for_values:
+            self._room_for_values -= len(record)
+            fd = os.open(self.directory / "values", os.O_WRONLY | os.O_APPEND | O_BINARY)
+            try:
+                _write_all(fd, record)
+            finally:
+                os.close(fd)
+            return
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._write_record_file("values", values)
+        self._replace_file("values", record)
+        # Damage to a later record would look like a torn write, and silently bring back an earlier state. So
+        # a store that must outlast a power cut has only one.
+        self._room_for_values = _MAX_APPENDED_BYTES if self._is_temporary else 0
 
     def close(self) -> None:
         """Close the log file."""
@@ -265,23 +290,22 @@ class DiskStore:
             try:
                 os.lseek(fd, length, os.SEEK_SET)  # a crash may have left more, which no snapshot counts on
                 _write_all(fd, new)
-                _datasync(fd)
+                if not self._is_temporary:
+                    _datasync(fd)
             finally:
                 os.close(fd)
         return len(costs), zlib.crc32(new, checksum)
 
     def _read_record_file(self, name: str) -> tuple[object, ...] | None:
-        """Read a file that holds one checksummed record, and return the record's content. Return None if the
-        file is missing, truncated or corrupt.
-        """
+        """Return the content of a file's last intact record, or None if it has none or is missing."""
         try:
             data = (self.directory / name).read_bytes()
         except FileNotFoundError:
             return None
         entries, _ = _decode_intact_entries(data)
-        if len(entries) != 1 or len(entries[0]) != 3:
+        if not entries or len(entries[-1]) != 3:
             return None
-        version, identity, content = entries[0]
+        version, identity, content = entries[-1]
         if version not in (2, VERSION, _VERSION_WITH_SENT, _VERSION_WITH_COSTS) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
@@ -309,7 +333,10 @@ class DiskStore:
 
     def _write_record_file(self, name: str, content: tuple[object, ...], version: int = VERSION) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
-        write_file_durably(self.directory / name, _encode_entry((version, self.identity, content)), 0o600)
+        self._replace_file(name, _encode_entry((version, self.identity, content)))
+
+    def _replace_file(self, name: str, record: bytes) -> None:
+        write_file_durably(self.directory / name, record, 0o600, is_temporary=self._is_temporary)
 
     def _open_log(self, saved: StoredState, *, fresh: bool) -> None:
         self.close()

@@ -29,10 +29,13 @@ def replace_atomically(path: str | os.PathLike[str], temporary: Path | None = No
         raise
 
 
-def write_file_durably(path: Path, content: bytes, mode: int = 0o666) -> None:
+def write_file_durably(path: Path, content: bytes, mode: int = 0o666, *, is_temporary: bool = False) -> None:
     """Replace a file so that a power cut leaves the old or the new content. It raises ``OSError``.
 
-    ``mode`` has the new file's permissions, before the umask.
+    Args:
+        mode: the new file's permissions, before the umask.
+        is_temporary: whether nobody would read the file after a power cut. It is then not synced, and
+            survives only the end of this process.
     """
     with (
         replace_atomically(path) as temporary,
@@ -40,5 +43,7 @@ def write_file_durably(path: Path, content: bytes, mode: int = 0o666) -> None:
     ):
         file.write(content)
         file.flush()
-        os.fsync(file.fileno())
-    sync_directory(path.parent)
+        if not is_temporary:
+            os.fsync(file.fileno())
+    if not is_temporary:
+        sync_directory(path.parent)

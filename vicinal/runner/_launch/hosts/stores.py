@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.system.scratch import get_scratch_parent
 from vicinal.errors import UserError
+from vicinal.node._driver.store import TEMPORARY_MARKER
 
 if TYPE_CHECKING:
     from contextlib import AsyncExitStack
@@ -26,6 +27,7 @@ def create_stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Pa
     try:
         folder = tempfile.mkdtemp(prefix="vicinal-store-", dir=get_scratch_parent())
         stack.callback(shutil.rmtree, folder, ignore_errors=True)
+        Path(folder, TEMPORARY_MARKER).touch()
         return {agent: Path(tempfile.mkdtemp(dir=folder)) for agent in (*loaded.agents, *loaded._worlds)}
     except OSError as error:
         raise UserError(
