@@ -30,7 +30,8 @@ class GivenGraph:
     Attributes:
         nodes: id -> node, in the graph's order.
         senders: id -> the ids of its in-neighbours.
-        attributes: those of the ``nodes`` and the ``edges`` by id, as JSON data. It may be empty.
+        attributes: those of the ``graph``, and of its ``nodes`` and ``edges`` by id, as JSON data. Each may
+            be absent.
     """
 
     nodes: Mapping[str, Hashable]
@@ -47,7 +48,7 @@ class GivenGraph:
         of_nodes = self.attributes.get("nodes", {})
         of_edges = self.attributes.get("edges", {})
         graph: Any = nx.DiGraph() if self.directed or _differ_by_direction(of_edges) else nx.Graph()
-        graph.graph = _ReadOnlyAttributes()
+        graph.graph = _ReadOnlyAttributes(unpack_attribute(self.attributes.get("graph", {})))
         for agent, node in nodes.items():
             graph.add_node(node)
             graph._node[node] = _ReadOnlyAttributes(unpack_attribute(of_nodes.get(agent, {})))

@@ -36,7 +36,7 @@ def is_proper(net):
 
 
 def weighs_three(net):
-    return net.graph.size("weight") == 3
+    return net.graph.size("weight") == 3 and net.graph.graph["root"] == ("a", 1)
 
 
 def simulate(graph, condition):
@@ -78,11 +78,12 @@ def test_a_condition_finds_neighbours_of_one_colour(agent, mode, monkeypatch):
 @pytest.mark.parametrize("call", [simulate, run_in_rounds, run_virtually])
 @pytest.mark.parametrize("kind", [nx.Graph, nx.DiGraph])
 def test_it_has_the_nodes_in_their_order_the_arrows_and_the_attributes(call, kind):
-    graph = kind()
+    graph = kind(name="ring", root=(1, 2), limits={7: None})
     graph.add_nodes_from([("z", {"role": ("root", 1)}), ((1, 2), {}), (7, {"load": 0.5})])
     graph.add_edges_from([(7, "z", {"weight": 2}), ("z", (1, 2), {}), ((1, 2), 7, {}), (7, 7, {"on": True})])
     seen = read_graph(call, graph)
     assert type(seen) is kind
+    assert seen.graph == graph.graph
     assert list(seen.nodes(data=True)) == list(graph.nodes(data=True))
     assert nx.to_dict_of_dicts(seen) == nx.to_dict_of_dicts(graph)
     assert list(seen.to_undirected(as_view=False).degree) == list(graph.to_undirected().degree)
@@ -129,8 +130,31 @@ def test_the_last_snapshot_of_a_simulation_can_be_pickled_with_its_graph():
 
 @pytest.mark.parametrize("agent", [silent, idle])
 def test_check_sees_the_graph_of_the_run(agent, capsys):
-    graph = nx.Graph([("a", "b", {"weight": 3})])
+    graph = nx.Graph([("a", "b", {"weight": 3})], root=("a", 1))
     result = vicinal.run(graph, agent, eventually=[weighs_three], virtual=True)
     assert main(["check", result.run_dir, "--json"]) == 0
     checks = json.loads(capsys.readouterr().out)["lines"]
     assert {check["verdict"] for check in checks if check["name"] == "weighs_three"} == {"pass"}
+
+
+def test_vicinals_own_notes_are_no_attributes_of_the_graph(tmp_path):
+    (tmp_path / "edges.txt").write_text("a b 2\nb c 1\n")
+    assert read_graph(run_in_rounds, tmp_path / "edges.txt").graph == {}
+    assert read_graph(simulate, [(0, 1, 2.0)]).graph == {}
+
+
+@pytest.mark.extended("writes a project")
+def test_a_project_without_conditions_reveals_no_attribute_of_the_whole_graph(tmp_path):
+    graph = nx.Graph([(0, 1)], customer="Northwind", reader=object())
+    project = vicinal.compose(graph, silent, page=False, out=tmp_path / "project")
+    assert "attributes" not in (project / "scenario.toml").read_text()
+    assert not (project / "secrets" / "values.json").exists()
+
+
+@pytest.mark.extended("sweeps")
+def test_a_sweep_gives_each_run_the_attributes_of_its_graph():
+    def draw(weight):
+        return nx.Graph([("a", "b", {"weight": weight})], root=("a", 1))
+
+    options = {"eventually": [weighs_three], "lockstep": True, "jobs": 1, "out": False}
+    assert list(vicinal.sweep(draw, silent, grid={"weight": [3]}, **options)["verdict"]) == ["kept"]

@@ -2,6 +2,7 @@
 
 There, ``nodes`` maps an agent to its attributes, and ``edges`` a sender to a receiver to those of their edge.
 ``unmerged`` keeps those of parallel edges apart, so that overrides and sweeps can set ``topology.parallel``.
+``graph`` has those of the graph as a whole, which no agent gets.
 """
 
 import math
@@ -13,6 +14,7 @@ import numpy as np
 
 from vicinal.node._user_code.attribute_values import ADVICE, TAG, leave_out, pack_attribute
 from vicinal.node._user_code.nodes import ATTRIBUTES
+from vicinal.topologies._graphs.connectivity import HOW_READ
 from vicinal.topologies._graphs.parallel_edges import (
     MergeRules,
     ParallelEdges,
@@ -40,7 +42,12 @@ _CHARACTERS_PER_ENTRY = 16  # about the length of a float in JSON
 def read_graph_attributes(graph: nx.Graph, ids: Mapping[Hashable, str]) -> dict[str, Any]:
     """Return the attributes of a graph whose arrows carry messages."""
     arcs = graph.graph.get(ARCS) or graph.edges(data=True)
-    return collect_attributes(graph.nodes, arcs, ids, directed=graph.is_directed())
+    attributes = collect_attributes(graph.nodes, arcs, ids, directed=graph.is_directed())
+    # vicinal's readers keep their notes in the same place. A graph from a file has nothing else there.
+    whole = {name: x for name, x in graph.graph.items() if not str(name).startswith("vicinal:")}
+    if whole and HOW_READ not in whole:
+        return {"nodes": {}, "edges": {}, **attributes, **pack_tables({"graph": whole})}
+    return attributes
 
 
 def read_positions(graph: nx.Graph, ids: Mapping[Hashable, str]) -> dict[str, Any]:

@@ -30,12 +30,21 @@ def choose_sections(loaded: LoadedScenario, stated: str) -> dict[str, Any]:
     data["seed"] = loaded.spec.seed
     if loaded.spec.record.trace is not None:
         data.setdefault("record", {})["trace"] = loaded.spec.record.trace
+    if not loaded._whole_graph_attributes:
+        _drop_whole_graph_attributes(data.get("topology", {}))
     # Another version of networkx may generate another graph, and a broker's URL may hold a password.
     if "edges" in data.get("topology", {}) and loaded.spec.broker.url is None:
         for candidate in (_shorten(copy.deepcopy(data)), data):
             if _loads_as(candidate, loaded):
                 return candidate
     return loaded.resolved()
+
+
+def _drop_whole_graph_attributes(topology: dict[str, Any]) -> None:
+    """Keep them out of a project that has no condition to read them."""
+    attributes = topology.get("attributes", {})
+    if attributes.pop("graph", None) and not any(attributes.values()):
+        del topology["attributes"]
 
 
 def _shorten(data: dict[str, Any]) -> dict[str, Any]:
