@@ -2,6 +2,7 @@
 
 import io
 import json
+import sys
 import zipfile
 
 import packaging.requirements  # noqa: F401 - before the fixture hides it
@@ -189,11 +190,28 @@ def test_a_package_of_the_image_is_pinned_only_if_a_copy_needs_another_version(i
     assert pin_packages(["lab"], []) == pins
 
 
-def test_an_editable_package_that_a_copy_requires_is_not_left_to_the_index(install):
+@pytest.mark.parametrize("files", [["units.py"], ["units/__init__.py", "units/si/metre.py"]])
+def test_an_editable_package_that_a_copy_requires_is_copied_from_its_source(install, tmp_path, files):
     install("lab", "lab.py", needs=["units"], pure=True)
     install("units", "units.pth", {"url": "file:///units", "dir_info": {"editable": True}}, pure=True)
-    with pytest.raises(UserError, match="units is editable"):
+    sys.path.append(str(source := tmp_path / "source"))
+    for name in (*files, "units/.env", "setup.py"):
+        (source / name).parent.mkdir(parents=True, exist_ok=True)
+        (source / name).touch()
+    _, units = choose_packages(["lab"], []).copies
+    with zipfile.ZipFile(io.BytesIO(pack_installed_package(units)[1])) as wheel:
+        assert [name for name in wheel.namelist() if ".dist-info" not in name] == files
+
+
+def test_an_editable_package_with_other_files_than_source_is_not_left_to_the_index(install, tmp_path):
+    (tmp_path / "units").mkdir()
+    for name in ("__init__.py", "login.json"):
+        (tmp_path / "units" / name).touch()
+    install("lab", "lab.py", needs=["units"], pure=True)
+    install("units", "units.pth", {"url": "file:///units", "dir_info": {"editable": True}}, pure=True)
+    with pytest.raises(UserError, match=r"units is editable.*without -e"):
         choose_packages(["lab"], [])
+    assert pin_packages(["lab"], ["units"]) == ["units"]
 
 
 def test_a_copy_has_the_data_and_no_login(install, tmp_path):

@@ -7,7 +7,9 @@ was installed from may hold a password, so a wheel takes of the metadata only wh
 import base64
 import csv
 import hashlib
+import importlib.util
 import io
+import json
 import os
 import re
 import sys
@@ -28,6 +30,7 @@ _WHEEL_METADATA = b"Wheel-Version: 1.0\nGenerator: vicinal\nRoot-Is-Purelib: tru
 COPY_SUFFIX = "-0copy-py3-none-any.whl"
 _LICENCE_NAMES = ("licen", "copying", "notice")
 _COMPILED_SUFFIXES = (".so", ".pyd", ".dylib", ".dll")
+_SOURCE_SUFFIXES = (".py", ".pyi", ".typed")
 _URL_OF_REQUIREMENT = re.compile(r"^(Requires-Dist:[^@;\n]*)@ *\S+", re.MULTILINE)
 
 
@@ -38,8 +41,18 @@ def pack_installed_vicinal() -> tuple[str, bytes]:
     return f"{name}-py3-none-any.whl", _pack_wheel(name, installed, _read_package())
 
 
-def is_pure(installed: Distribution) -> bool:
-    """Return whether a package has a list of its files, and these work on any system."""
+def is_editable(installed: Distribution) -> bool:
+    """Return whether a package's installed files only point to its source."""
+    origin = json.loads(installed.read_text("direct_url.json") or "{}")
+    return bool(origin.get("dir_info", {}).get("editable"))
+
+
+def can_be_copied(installed: Distribution) -> bool:
+    """Return whether a package's files are known, and work on any system."""
+    if is_editable(installed):
+        # Only a build could tell its data from private files that lie beside the source.
+        files = _list_editable_files(installed).values()
+        return bool(files) and all(file.suffix in _SOURCE_SUFFIXES for file in files)
     if installed.read_text("RECORD") is None:
         return False
     if tags := re.findall(r"^Tag: *(\S+)", installed.read_text("WHEEL") or "", re.MULTILINE):
@@ -50,12 +63,31 @@ def is_pure(installed: Distribution) -> bool:
 def pack_installed_package(installed: Distribution) -> tuple[str, bytes]:
     """Do as ``pack_installed_vicinal`` for a pure package."""
     name = f"{re.sub(r'[-_.]+', '_', installed.name).lower()}-{installed.version.replace('-', '_')}"
+    if is_editable(installed):
+        source = {place: file.read_bytes() for place, file in _list_editable_files(installed).items()}
+        return f"{name}{COPY_SUFFIX}", _pack_wheel(name, installed, source)
     places = {path: _place_in_wheel(path, name) for path in sorted(installed.files or ())}
     files = {place: path.read_binary() for path, place in places.items() if place}
     programs = {
         place for path, place in places.items() if place and os.stat(str(path.locate())).st_mode & 0o100
     }
     return f"{name}{COPY_SUFFIX}", _pack_wheel(name, installed, files, programs)
+
+
+def _list_editable_files(installed: Distribution) -> dict[str, Path]:
+    """Return the visible files of an editable package by their names in a wheel, or none if it is lost."""
+    tops = (installed.read_text("top_level.txt") or re.sub(r"[-_.]+", "_", installed.name).lower()).split()
+    files = {}
+    for top in filter(str.isidentifier, tops):
+        spec = importlib.util.find_spec(top)
+        if spec is None or spec.origin is None:  # other packages may share a namespace
+            return {}
+        start = Path(spec.origin).parent if spec.submodule_search_locations else Path(spec.origin)
+        for file in sorted(start.rglob("*")) or [start]:
+            place = file.relative_to(start.parent)
+            if file.is_file() and not any(part.startswith((".", "__pycache__")) for part in place.parts):
+                files["/".join([top, *place.parts[1:]]) if start.is_dir() else file.name] = file
+    return files
 
 
 def _place_in_wheel(path: PackagePath, name: str) -> str | None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
 from vicinal._base.spelling import choose_spelling
-from vicinal._deploy.compose.installed_wheel import is_pure
+from vicinal._deploy.compose.installed_wheel import can_be_copied, is_editable
 from vicinal._deploy.compose.missing_packages import (
     list_image_packages,
     list_missing_packages,
@@ -68,13 +68,15 @@ def choose_packages(imports: Sequence[str], stated: Sequence[str]) -> ImagePacka
         if name in in_image:
             if not is_stated and not _fits_image(need):
                 pins[name] = _pin_by_name(installed)
-        elif not is_stated and is_pure(installed) and not _is_editable(name):
+        elif not is_stated and can_be_copied(installed):
             copies[name] = installed
         elif (origin := _read_origin(name)) is None:
             further = []
             if not is_stated:
                 pins[name] = _pin_by_name(installed, need.extras)
         elif not is_stated:
+            if is_editable(installed):
+                raise _refuse_editable(installed.name)
             pins[name] = _pin_origin(installed.name, origin)
             given_by_url.update(normalise_name(x.name) for x in further if x.url)
         needs += [x for x in further if x not in needs]
@@ -116,9 +118,15 @@ def _pin_by_name(installed: metadata.Distribution, extras: Collection[str] = ())
     return f"{installed.name}{listed}=={installed.version.partition('+')[0]}"
 
 
-def _is_editable(package: str) -> bool:
-    """Return whether a package's installed files only point to its source."""
-    return bool((_read_origin(package) or {}).get("dir_info", {}).get("editable"))
+def _refuse_editable(package: str) -> UserError:
+    remedy = choose_spelling(
+        command=f'give --requirements a file with the line "{package}"',
+        python=f'pass requirements=["{package}"]',
+    )
+    return UserError(
+        f"{package} is editable, and only its build can tell which files in its folder belong to it. Install "
+        f"it without -e, so that it can be copied, or {remedy} if the package on PyPI is the right one"
+    )
 
 
 def _is_stated(package: str, stated: Sequence[str]) -> bool:
@@ -160,9 +168,9 @@ def _pin_origin(package: str, origin: dict[str, Any]) -> str:
             python=f'pass requirements=["{package} @ https://..."], or ["{package}"]',
         )
         raise UserError(
-            f"{package} is {'editable' if _is_editable(package) else 'compiled'}, so it cannot be copied. It "
-            f"was installed from {url}, which the build of the images cannot fetch, and on PyPI that name "
-            f"may be someone else's; {remedy} if the package on PyPI is the right one"
+            f"{package} is compiled, so it cannot be copied. It was installed from {url}, which the build of "
+            f"the images cannot fetch, and on PyPI that name may be someone else's; {remedy} if the package "
+            "on PyPI is the right one"
         )
     platform = parts.path.removesuffix(".whl").rpartition("-")[2]
     if parts.path.endswith(".whl") and platform.startswith(("macosx", "win")):
