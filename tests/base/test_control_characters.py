@@ -1,5 +1,6 @@
 """Test that no error passes a character to a terminal that it would obey."""
 
+import traceback
 from pathlib import Path
 
 import pytest
@@ -48,3 +49,13 @@ def test_the_users_text_keeps_its_words_where_nodes_replace_ids():
 
     with pytest.raises(vicinal.RunFailed, match=":  agent a-b is out"):
         vicinal.run([("A b", "C d")], fail, lockstep=True, out=False)
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+def test_the_traceback_that_python_prints_has_blanks(mode):
+    with pytest.raises(vicinal.RunFailed) as failure:
+        vicinal.run("shop.toml", out=False, **{mode: True})
+    printed = "".join(traceback.format_exception(failure.value))
+    assert f"ValueError: {SHOWN}" in printed
+    assert "in order" in printed
+    assert not {"\x1b", "\x9b"} & set(printed)

@@ -2,6 +2,7 @@
 
 import itertools
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -32,6 +33,19 @@ def last_entry(config):
 def test_a_huge_range_is_refused(agent, arguments):
     with pytest.raises(vicinal.ScenarioError, match="more than 500,000,000 entries"):
         vicinal.run(PATH, agent, lockstep=True, out=False, **arguments)
+
+
+@pytest.mark.parametrize("argument", ["source", "utilities", "capacities", "private", "rules"])
+def test_a_huge_view_is_refused(argument):
+    view = np.broadcast_to(1.0, (10**6, 10**6))
+    call = {"source": PATH, argument: {"steps": [view]} if argument == "rules" else view}
+    with pytest.raises(vicinal.ScenarioError, match=f"{argument}: has a view of more than 500,000,000"):
+        vicinal.run(agent="summary", lockstep=True, out=False, **call)
+
+
+def test_an_ordinary_view_is_an_input():
+    rules = {"steps": np.broadcast_to(2.0, 1000)}
+    assert vicinal.run(PATH, last_entry, rules=rules, lockstep=True, out=False).values[0] == 2
 
 
 def test_an_ordinary_range_is_an_input():

@@ -5,11 +5,12 @@ import functools
 import linecache
 import re
 from collections.abc import Callable, Mapping
-from traceback import walk_tb
+from traceback import format_exception, walk_tb
 from types import TracebackType
 
 from vicinal._base.annotations import read_signature
 from vicinal._base.control_characters import blank_control_characters
+from vicinal.errors import VicinalError
 from vicinal.node._user_code.source_files import find_cell_label, is_user_file
 from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, keep_user_texts
 from vicinal.node.protocol._exceptions.user_traceback import (
@@ -40,6 +41,7 @@ def with_short_traceback[**Arguments, Returned](
             return function(*arguments, **keywords)
         except Exception as error:
             shorten_traceback(error)
+            _blank_printed_cause(error)
             raise  # which, unlike `raise error`, does not add this frame again
         except KeyboardInterrupt as interrupt:
             keep_only_user_frames(interrupt)
@@ -47,6 +49,19 @@ def with_short_traceback[**Arguments, Returned](
 
     vars(call)["__signature__"] = read_signature(function)  # getfullargspec ignores __wrapped__
     return call
+
+
+def _blank_printed_cause(error: Exception) -> None:
+    """Replace a cause with control characters by its text with blanks, since Python would print it raw.
+
+    The user's exception stays unchanged, as the error's ``__context__``.
+    """
+    cause = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
+    if isinstance(error, VicinalError) and cause is not None:
+        text = "".join(format_exception(cause)).rstrip("\n")
+        if (blanked := blank_control_characters(text)) != text:
+            error.__cause__ = AgentTraceback(blanked)
+            error.__context__ = cause
 
 
 def keep_only_user_frames(interrupt: KeyboardInterrupt) -> None:
