@@ -1,5 +1,6 @@
 """Read the values that ``vicinal.compose`` has kept out of the files that a project hands out."""
 
+import contextlib
 import json
 from collections.abc import Mapping
 from pathlib import Path
@@ -19,7 +20,7 @@ class SecretValues:
     """The texts in a project's ``secrets/values.json``, by name. A missing one raises ``UserError``.
 
     Args:
-        file: a file in the project's folder, or its copy in one of the project's runs.
+        file: a file in the project's folder, or its copy in a run's folder.
     """
 
     def __init__(self, file: str | os.PathLike[str]) -> None:
@@ -46,8 +47,12 @@ class SecretValues:
 
 
 def locate_secret_values(file: Path) -> Path:
-    """Return the path of the secrets for a project's file. The project's runs have none of their own."""
+    """Return the path of the secrets for a project's file. A run has no copy, only the way to them."""
     folder = file.absolute().parent
+    with contextlib.suppress(OSError, ValueError, LookupError, TypeError):  # it is no run with secrets
+        way = json.loads((folder / "meta.json").read_bytes())["secrets"]
+        return (folder / str(way)).resolve(strict=True)
+    # A container has recorded the way between its own folders.
     is_run = folder.parent.name == "runs" and (folder / "meta.json").exists()
     return (folder.parents[1] if is_run else folder) / SECRET_VALUES_FILE
 

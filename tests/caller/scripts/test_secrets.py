@@ -5,6 +5,8 @@ import json
 import re
 import shutil
 import stat
+import subprocess
+import sys
 from pathlib import Path
 
 import networkx as nx
@@ -170,3 +172,34 @@ def test_a_project_from_a_run_holds_back_only_its_rules_until_they_are_public(co
     assert json.loads(VALUES.read_text()) == {"rules.token": KEY}
     assert main([*command, "--public", "rules.token"]) == 0
     assert list_files_with(KEY) == [OUT / "scenario.toml"]
+
+
+KEYED = """
+import enum
+class Role(enum.Enum):
+    SIGNER = 1
+    def sign(self):
+        return len(KEY)
+class Client:
+    def __init__(self, token):
+        self.token = token
+TABLE = {}
+TABLE[Role.SIGNER] = TABLE[Client(KEY[::-1])] = 1
+f = lambda x: len(TABLE)
+"""
+
+
+def test_what_the_key_of_a_dict_holds_or_reads_is_held_back(case):
+    case(READ + KEYED)
+    assert list_files_with(KEY) == list_files_with(KEY[::-1]) == [VALUES]
+    assert run_project().values[0] == 2
+
+
+@pytest.mark.parametrize("file", ["resolved.json", "scenario.toml"])
+def test_a_run_outside_the_project_runs_again_without_holding_the_key(case, file):
+    case(READ + "f = lambda x: len(KEY)", rules={"token": KEY[::-1]})
+    run = Path(vicinal.run(OUT / "scenario.toml", lockstep=True, plot=False).run_dir)
+    assert not any(KEY.encode() in path.read_bytes() for path in run.rglob("*") if path.is_file())
+    command = [sys.executable, "-m", "vicinal", "run", run / file, "--lockstep"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr

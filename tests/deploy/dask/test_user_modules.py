@@ -205,3 +205,17 @@ def test_all_agents_of_a_run_have_the_sent_module_and_one_hash_seed(url, install
     assert main(["run", "project/s.toml", "--set", "record.plot=false", "--workers", url, "--json"]) == 0
     (shared,) = set(json.loads(capsys.readouterr().out)["values"].values())
     assert shared >= 0
+
+
+def test_workers_get_the_secrets_that_the_code_of_a_project_reads(script, url):
+    Path("lesson/secrets").mkdir(parents=True)
+    Path("lesson/secrets/values.json").write_text('{"KEY": "made-up-key"}')
+    reader = "import vicinal\nfrom vicinal.node.secret_values import SecretValues\n"
+    Path("lesson/far_signer.py").write_text(reader + AGENT.format("len(SecretValues(__file__)['KEY'])"))
+    scenario = Path("lesson/scenario.toml")
+    scenario.write_text(
+        'topology.edges = [[0, 1]]\nmechanism = {agent = "far_signer:agent", expected = 11}\n'
+    )
+    assert main(["run", str(scenario), "--workers", url]) == 0
+    table = vicinal.sweep(scenario, workers=url, lockstep=True, out=False, library="pyarrow")
+    assert table["verdict"].to_pylist() == ["kept"]

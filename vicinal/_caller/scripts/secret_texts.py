@@ -5,12 +5,19 @@ literal, names a node, or belongs to a variable that the user has declared publi
 """
 
 import ast
+import contextlib
 import itertools
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from vicinal._caller.scripts.sources import list_nodes
-from vicinal.node.secret_values import SecretValues, locate_secret_values, read_secret_values
+from vicinal.node.secret_values import (
+    SECRET_VALUES_FILE,
+    SecretValues,
+    format_secret_values,
+    locate_secret_values,
+    read_secret_values,
+)
 
 if TYPE_CHECKING:
     from vicinal.topologies._user_code.bundle import UserCodeBundle
@@ -45,13 +52,17 @@ class SecretTexts:
 
     def allow(self, value: object) -> None:
         """Count the texts in a value as public, such as the names of nodes."""
-        if isinstance(value, str | bytes):
-            self._public_texts.add(value)
-        elif isinstance(value, Mapping):
-            self.allow([*value.values()])
-        elif isinstance(value, list | tuple | frozenset):
-            for part in value:
-                self.allow(part)
+        self._public_texts.update(_list_texts(value))
+
+    @contextlib.contextmanager
+    def allow_for_now(self, key: object) -> Iterator[None]:
+        """Count the texts of a dict's key as public while it is written, but not what an object holds."""
+        added = set(_list_texts(key)) - self._public_texts
+        self._public_texts |= added
+        try:
+            yield
+        finally:
+            self._public_texts -= added
 
     def keep(self, values: Mapping[str, str]) -> None:
         """Take over what an earlier project has held back, because its code still reads those names."""
@@ -75,6 +86,22 @@ class SecretTexts:
             self._names[text] = name
             self.values[name] = text
         return self._names[text]
+
+
+def _list_texts(value: object) -> Iterator[str | bytes]:
+    if isinstance(value, str | bytes):
+        yield value
+    elif isinstance(value, Mapping | list | tuple | frozenset):
+        for part in value.values() if isinstance(value, Mapping) else value:
+            yield from _list_texts(part)
+
+
+def read_code_with_secrets(bundle: UserCodeBundle) -> dict[str, bytes]:
+    """Return the files for a container or worker: the user's modules and data, and the secrets they read."""
+    files = bundle.copied_files
+    if secrets := read_secrets_of_code(bundle):
+        files[SECRET_VALUES_FILE] = format_secret_values(secrets)
+    return files
 
 
 def read_secrets_of_code(bundle: UserCodeBundle) -> dict[str, str]:

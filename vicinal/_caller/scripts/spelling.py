@@ -64,7 +64,6 @@ class ValueSpeller:
         self._sizes = collections.Counter[str]()  # the characters that each variable's values have taken
         self._secrets = secrets
         self._refer_to_secrets = refer_to_secrets
-        self._is_in_key = False
         self._refer = refer
         self._has_name = has_name
 
@@ -125,7 +124,7 @@ class ValueSpeller:
     def _spell_scalar(self, value: object, label: str) -> str:
         text = repr(value)
         name = None
-        if isinstance(value, str | bytes) and not self._is_in_key:
+        if isinstance(value, str | bytes):
             name = self._secrets.hold_back(value, label)
         self._sizes[label] += len(text)
         if self._sizes[label] > _MAX_VALUE_CHARACTERS:
@@ -139,11 +138,8 @@ class ValueSpeller:
         return f'float("{text}")' if isinstance(value, float) and not math.isfinite(value) else text
 
     def _spell_key(self, key: object, label: str) -> str:
-        was_in_key, self._is_in_key = self._is_in_key, True
-        try:
+        with self._secrets.allow_for_now(key):
             return self.spell(key, label)
-        finally:
-            self._is_in_key = was_in_key
 
     def _spell_collection(self, value: Any, label: str) -> str:
         kind = type(value)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
 from vicinal._base.build import build_id
-from vicinal._caller.scripts.secret_texts import read_secrets_of_code
+from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy.compose.faults import PROXY_PORT, fault_injector_settings, find_fault_targets
 from vicinal._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
 from vicinal._results.record.run_files.stored_arrays import list_agents_arrays
@@ -17,7 +17,6 @@ from vicinal.broker.transport import Address
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.node._arrays.returned import attach_arrays
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
-from vicinal.node.secret_values import SECRET_VALUES_FILE, format_secret_values
 from vicinal.runner._launch.broker_users import connection_credentials, create_agent_grant, create_host_grant
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, uses_local_delivery
 from vicinal.runner._launch.hosts.placement import place_agents
@@ -202,7 +201,7 @@ def plan_deployment(
             replace(host, arrays=tuple(list_agents_arrays(loaded, host.agents))) for host in host_plans
         ),
         restart=recovery.restart,
-        modules=tuple(_read_code_files(loaded)),
+        modules=tuple(read_code_with_secrets(loaded._bundle)),
         guest=guest,
         page=page,
         harm=find_fault_targets(loaded, [host.agents for host in host_plans]),
@@ -224,14 +223,6 @@ def secret_name_for_file(file: str) -> str:
     return f"code-{hashlib.sha256(file.encode()).hexdigest()[:16]}"
 
 
-def _read_code_files(loaded: LoadedScenario) -> dict[str, bytes]:
-    """Return the user's modules and data files, with the secrets that they read."""
-    files = loaded._bundle.copied_files
-    if secrets := read_secrets_of_code(loaded._bundle):
-        files[SECRET_VALUES_FILE] = format_secret_values(secrets)
-    return files
-
-
 def generate_secret_files(
     loaded: LoadedScenario, plan: DeploymentPlan, run: str, site: Site = CONTAINERS
 ) -> dict[str, bytes]:
@@ -245,7 +236,7 @@ def generate_secret_files(
     secrets = _SecretFiles(loaded, plan, run, site)
     texts = secrets.build_host_files() | secrets.build_recorder_files()
     texts |= secrets.build_broker_files() | secrets.build_guest_files()
-    files = _read_code_files(loaded) | {name: text.encode() for name, text in texts.items()}
+    files = read_code_with_secrets(loaded._bundle) | {name: text.encode() for name, text in texts.items()}
     return files | {name: file.read_bytes() for name, file in loaded.array_files.items()}
 
 

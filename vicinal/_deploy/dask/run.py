@@ -16,6 +16,7 @@ from vicinal._base.user_errors import as_user_error
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.masked_runs import refuse_masked_sums
 from vicinal._caller.request.notices import NoticeCollector
+from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy import observe
 from vicinal._deploy.dask import brokers
 from vicinal._deploy.dask.hosts import WorkerHosts
@@ -124,7 +125,7 @@ async def run_on_workers(
                 delete_retained_messages, endpoints.address, client, publishers, run, options.warn
             )
         recovery = loaded.spec.recovery
-        files = {**endpoints.files, **loaded._bundle.copied_files}
+        files = {**endpoints.files, **read_code_with_secrets(loaded._bundle)}
         start_tree = plan_start_tree(loaded, configs, shares)
         hosts = WorkerHosts(
             scheduler,

@@ -1,6 +1,7 @@
 """Write a scenario and its metadata to a new run directory, before the agents start."""
 
 import json
+import os
 import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -10,6 +11,7 @@ from vicinal._results.record.measurements.estimate_targets import write_estimate
 from vicinal._results.record.run_files.directory import FORMAT, describe_build, write_json
 from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal.errors import UserError
+from vicinal.node.secret_values import SECRET_TAG, SecretValues, locate_secret_values
 from vicinal.topologies._python_api.indented_json import dump_indented
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
 from vicinal.topologies._user_code.bundle import digest_files
@@ -35,6 +37,16 @@ def write_scenario_and_metadata(
         _write_scenario_files(directory, loaded, run, settings)
     except OSError as error:
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None
+
+
+def _describe_way_to_secrets(directory: Path, loaded: LoadedScenario) -> dict[str, str]:
+    """Return the entry of ``meta.json`` by which a run of a Compose project finds that project's secrets."""
+    reader = loaded._bundle.full_imports.get(SecretValues.__module__)
+    if reader is None and SECRET_TAG not in loaded.text:
+        return {}
+    file = locate_secret_values(reader or loaded.path).resolve()
+    is_same_drive = file.drive == directory.resolve().drive
+    return {"secrets": os.path.relpath(file, directory.resolve()) if is_same_drive else str(file)}
 
 
 def _write_scenario_files(
@@ -67,6 +79,7 @@ def _write_scenario_files(
             "hash": loaded.hash,
             **({"code": digest_files(files)} if files else {}),
             **({"data": loaded._data_digests} if loaded._data_digests else {}),
+            **_describe_way_to_secrets(directory, loaded),
             "seed": loaded.spec.seed,
             "started": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
             "settings": settings,

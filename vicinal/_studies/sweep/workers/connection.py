@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.build import build_id
 from vicinal._base.spelling import spell_option
+from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy.dask.array_uploads import ArrayUploads
 from vicinal._deploy.dask.scheduler import DaskScheduler
 from vicinal._deploy.hash_seed import choose_hash_seed
@@ -74,7 +75,7 @@ class WorkerConnection:
     def set_worker_code(self, code: WorkerCode, modules: UserCodeBundle) -> None:
         """Set what each worker gets before its first run, besides the files of that run's scenario."""
         self._worker_code = pickle.dumps(code)
-        self._module_files = modules.copied_files
+        self._module_files = read_code_with_secrets(modules)
         self._module_paths = {name: str(path.resolve()) for name, path in modules.paths.items()}
 
     def submit(self, worker: str, request: RunRequest, loaded: LoadedScenario) -> futures.Future[object]:
@@ -110,7 +111,7 @@ class WorkerConnection:
 
     async def _execute(self, worker: str, request: RunRequest, digest: str, loaded: LoadedScenario) -> object:
         if (worker, digest) not in self._uploads:
-            files = loaded._bundle.copied_files | self._module_files
+            files = read_code_with_secrets(loaded._bundle) | self._module_files
             # A task, unlike scattered data, is repeated if its worker restarts at the same address.
             self._uploads[worker, digest] = self._submit_task(worker, dict, files)
         if (worker, "code") not in self._uploads:
