@@ -119,6 +119,24 @@ def test_validators_leave_a_round_plain_and_see_what_the_general_block_shows(
     assert in_loop == vicinal.run(graph, look_before_hearing, **options).values
 
 
+def validate_destructively(config):
+    """Return what arrives, although the validators take the lists of the messages apart."""
+
+    def is_signed(body, sender):
+        return body["items"].pop() == "signed"
+
+    for _ in range(3):
+        body = {"items": [config.agent, "signed"]}
+        direct = dict.fromkeys(config.neighbours, body)
+        heard = yield Say(body, to=direct, accepts=is_signed, accepts_told=is_signed)
+    return heard.broadcasts, heard.direct
+
+
+def test_a_validator_changes_no_message():
+    values = vicinal.run(nx.path_graph(3), validate_destructively, lockstep=True).values
+    assert values[0] == values[2] == ({1: {"items": [1, "signed"]}},) * 2
+
+
 def repeat_with_steady(config):
     """Send one object, first without ``steady``. From round 2 on, the rounds bring no news."""
     skipped = []
