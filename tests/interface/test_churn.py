@@ -164,13 +164,17 @@ def test_a_live_update_has_the_absent_agents_of_its_frames(result):
     assert last == set(GRAPH) - result.present[-1]
 
 
-def test_nobody_leaves_in_the_rounds_that_a_world_takes(result):
+@pytest.mark.parametrize("passes", [True, False])
+def test_nobody_leaves_in_the_rounds_that_a_world_takes(result, passes):
     def act_and_gossip(config):
         for _ in range(4):
             yield from config.world.act(record={"x": 1.0})
             yield Say(1, record={"x": 1.0})
+        return 1.0
 
-    acted = run(agent=act_and_gossip, world=lambda actions: dict.fromkeys(GRAPH, 0), trace=True)
+    options = {"world": lambda actions: dict.fromkeys(GRAPH, 0), "expected": 1.0 if passes else 2.0}
+    acted = run(agent=act_and_gossip, trace=True, **options)
+    assert acted.passed == passes
     assert acted.present == result.present[:4]
     # The first readings take round 0, and each pass three more.
     absent = [set(GRAPH) - result.present[max(round_ - 1, 0) // 3] for round_ in range(12)]

@@ -134,5 +134,6 @@ def _write_page(run: TracedRun, trace: RunTrace, file: Path, failure: Failure | 
     data = to_page_data(trace)
     if failure is not None:
         time, failed_agent = failure._cause or (failure.time, None)
-        data |= {"failure": hide_folders(failure._verdict), "failed_at": time, "failed_agent": failed_agent}
+        verdict = hide_folders(failure._verdict, run.nodes.values())
+        data |= {"failure": verdict, "failed_at": time, "failed_agent": failed_agent}
     write_page(render_html({"run": description, "trace": data}), file)

@@ -100,6 +100,10 @@ def test_a_saved_picture_names_no_folder(eyes):
         ("HERE/my runs (2)/first: 3/4 are missing", "…/first: 3/4 are missing"),
         ("KeyError: '/api/users needs HERE/key'", "KeyError: '/api/users needs …/key'"),
         ("oops (HERE/ann…", "oops (…"),
+        ("file://HERE/a.db or sqlite:///HERE/a.db", "file://…/a.db or sqlite://…/a.db"),
+        ("<HERE/a>, path:HERE/b and {HERE/c}", "<…/a>, path:…/b and {…/c}"),
+        ("searched HERE/a:HERE/b,HERE/c", "searched …/a:…/b,…/c"),
+        ("no answer from http://usr/lib/status", None),
         ("1/2 of 3 / 4 at mqtt://host/usr/lib (cell In[2], line 1)", None),
     ],
 )
@@ -108,6 +112,22 @@ def test_only_the_folders_of_paths_are_hidden(text, expected, tmp_path):
     assert hide_folders({"report": [text.replace("HERE", str(tmp_path)), 1]}) == {
         "report": [expected or text, 1]
     }
+
+
+@pytest.mark.parametrize("agent", [read_missing_file, raise_at_once])
+def test_an_agent_keeps_a_name_that_looks_like_a_path(agent):
+    lamps = ["/usr/garage/lamp", "/usr/living room/lamp"]
+    options = {"duration": 1} if agent is raise_at_once else {}
+    with pytest.raises(vicinal.RunFailed) as caught:
+        vicinal.run([lamps], agent, virtual=True, trace=True, out="run", **options)
+    assert main(["page", "run", "--save", "page.html"]) == 0
+    page = Path("page.html").read_text("utf-8")
+    assert str(caught.value).partition("Error: ")[0] in page
+    assert f"{HERE}/" not in page
+
+
+def test_a_path_below_the_name_of_an_agent_is_hidden():
+    assert hide_folders("/usr/lib: no /usr/lib/ann/key", ["/usr/lib", "", 1]) == "/usr/lib: no …/key"
 
 
 @pytest.mark.parametrize("name", ["meta.json", "failed.json", "telemetry/part-1.parquet", "../link"])

@@ -2,6 +2,7 @@
 
 import os
 import re
+from collections.abc import Collection
 from typing import Any
 
 _ROOT = r"(?:/|[A-Za-z]:[\\/]|\\\\)"
@@ -9,38 +10,47 @@ _PATH = re.compile(
     # The file of a line of code. It may have any name, and be that of another machine.
     rf"(?<=\()(?P<code>{_ROOT}(?:(?! \({_ROOT}).)*?)(?=, line \d+\))"
     rf"|(?<=(?P<quote>['\"])){_ROOT}.*?(?=(?P=quote))"
-    rf"|(?<![^\s(\[=,'\"`])(?P<unquoted>{_ROOT})"
+    # A path may follow a sign, or be that of a URL without a host, as in file:///home.
+    rf"|(?:(?<![^\s(\[{{<=,;:'\"`])(?!(?<=:)//)|(?<=://)|(?<=:///))(?P<unquoted>{_ROOT})"
 )
 _FOLDER = re.compile(r"[^/\\\n]*[/\\]")
-_WORD = re.compile(r"\S*")
+_WORD = re.compile(rf"(?:(?![,;:]{_ROOT})\S)*")  # it ends before the next path of a list
+_END_OF_NAME = re.compile(r"[.,;:'\")\]}]*(?!\S)")
 
 
-def hide_folders(report: Any) -> Any:
+def hide_folders(report: Any, nodes: Collection[object] = ()) -> Any:
     """Return a text, or JSON data with texts, in which only the name is left of each absolute path.
 
-    A text such as ``/api/users`` is no path, unless this machine has the folder ``/api``.
+    A text such as ``/api/users`` is no path, unless this machine has the folder ``/api``. Nor is the name
+    of one of the ``nodes``, such as ``/home/kitchen/lamp``.
     """
     if isinstance(report, str):
-        return _hide_in_text(report)
+        return _hide_in_text(report, nodes)
     if isinstance(report, dict):
-        return {key: hide_folders(part) for key, part in report.items()}
+        return {key: hide_folders(part, nodes) for key, part in report.items()}
     if isinstance(report, list | tuple):
-        return [hide_folders(part) for part in report]
+        return [hide_folders(part, nodes) for part in report]
     return report
 
 
-def _hide_in_text(text: str) -> str:
+def _hide_in_text(text: str, nodes: Collection[object]) -> str:
     position = 0
     while match := _PATH.search(text, position):
         start = match.start()
         end = _find_end_of_path(text, start) if match["unquoted"] else match.end()
         name = _shorten_path(text[start:end], is_code=bool(match["code"]))
-        if name is None:
+        if name is None or _begins_with_node(text, start, nodes):
             position = start + 1  # a quoted sentence may have a path further on
         else:
             text = text[:start] + name + text[end:]
             position = start + len(name)
     return text
+
+
+def _begins_with_node(text: str, start: int, nodes: Collection[object]) -> bool:
+    """Return whether a node's name stands at this place, and is not just the start of a longer path."""
+    ends = (start + len(name) for name in map(str, nodes) if text.startswith(name, start))
+    return any(_END_OF_NAME.match(text, end) for end in ends)
 
 
 def _find_end_of_path(text: str, start: int) -> int:

@@ -159,11 +159,13 @@ class RunFollower:
         """
         self.outcome, self.result = outcome, scenes.result_from_outcome(self.scene, outcome)
         self._result_summary = self._summarise(self.result) if self.result is not None else {}
-        self.absences = find_absent_agents(self.scene.loaded, self.scene.run_dir if self.result else None)
+        self.absences = find_absent_agents(
+            self.scene.loaded, self.scene.run_dir if self.result is not None else None
+        )
         if "series" in self.scene.meta and (series := read_series(self.scene.run_dir)):
             setbacks = series.describe_setbacks() or "all seeds have passed"
             self._series_note = (
-                f"This is seed {self.scene.meta['seed']} of a series; {hide_folders(setbacks)}"
+                f"This is seed {self.scene.meta['seed']} of a series; {self._hide_folders(setbacks)}"
             )
         if outcome is not None and self.scene.loaded._has_async_agents:
             nodes = self.scene.loaded.nodes
@@ -173,7 +175,7 @@ class RunFollower:
                     kind,
                     i and name_agent(i, nodes),
                     j and name_agent(j, nodes),
-                    name_agents_in_event(kind, i, text if j else hide_folders(text), nodes),
+                    name_agents_in_event(kind, i, text if j else self._hide_folders(text), nodes),
                 )
                 for at, kind, i, j, text in read_diagram(self.scene.run_dir)
             ]
@@ -190,7 +192,10 @@ class RunFollower:
         summary["notices"] += filter(None, missing)
         if charts := result.family.list_period_charts(loaded.game(), result):
             summary["charts"] = [asdict(chart) for chart in charts]
-        return summary | {key: hide_folders(summary[key]) for key in _REPORTS_OF_RESULT}
+        return summary | {key: self._hide_folders(summary[key]) for key in _REPORTS_OF_RESULT}
+
+    def _hide_folders(self, report: Any) -> Any:
+        return hide_folders(report, self.scene.loaded.nodes.values())
 
     def _create_frame_buffer(self) -> FrameBuffer:
         """Create an empty buffer for this run's downsampled measurements."""
@@ -385,7 +390,7 @@ class RunFollower:
         events = []
         for event in sorted(journal.read_events(self.scene.run_dir), key=lambda event: event["time"]):
             indices = [self._index_of[agent] for agent in event["agents"] if agent in self._index_of]
-            events.append({**event, "agents": indices, "text": hide_folders(event["text"])})
+            events.append({**event, "agents": indices, "text": self._hide_folders(event["text"])})
             if "links" in event or "groups" in event:
                 events[-1]["links"] = self._index_links(event)
             if nodes := self.scene.loaded.nodes:
@@ -496,7 +501,7 @@ class RunFollower:
             "connected": self.connected,
             "states": "".join(self.states),
             "events": self.events,
-            "outcome": hide_folders(_shown_outcome(self.outcome)),
+            "outcome": self._hide_folders(_shown_outcome(self.outcome)),
             **({"tolerance": find_curve_tolerance(self.result)} if self.result is not None else {}),
             "verdict": self._result_summary or None,
             **({"seeds": self._series_note} if self._series_note else {}),

@@ -112,7 +112,7 @@ def list_early_returns(run_dir: Path, loaded: LoadedScenario) -> list[tuple[int,
 def to_page_data(trace: RunTrace, kept: int = 0) -> dict[str, object]:
     """Return a trace without its first ``kept`` events, and with the user's nodes in the texts of faults."""
     events = [
-        [*event[:5], hide_folders(name_agents_in(event[5], trace.nodes)), *event[6:]]
+        [*event[:5], hide_folders(name_agents_in(event[5], trace.nodes), trace.nodes.values()), *event[6:]]
         if event[3] == "fault"
         else event
         for event in trace.events[kept:]
