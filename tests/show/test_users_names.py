@@ -78,6 +78,27 @@ def test_a_link_with_a_space_in_its_name_keeps_it():
     assert not loaded.notes
 
 
+@pytest.mark.parametrize("hosted", ["true", "false"])
+def test_a_shown_scenario_has_the_names_of_its_links(hosted, folder, capsys):
+    text = f"""
+    topology.links = "hub"
+    mechanism.name = "trading-post"
+    [environment]
+    kind = "bandwidth"
+    hosted = {hosted}
+    links = {{ "main line" = 10, "東京" = 4, "not used" = 6 }}
+    needs = {{ "Jörg" = ["main line", "東京"], ben = {{ "main line" = 2 }} }}
+    """
+    (folder / "s.toml").write_text(text, encoding="utf-8")
+    assert main(["show", "s.toml"]) == 0
+    shown = capsys.readouterr().out
+    assert 'links = { "main line" = 10.0, "東京" = 4.0, "not used" = 6.0 }' in shown
+    assert "Jörg  needs main line, 東京" in shown
+    assert "ben  needs main line (2)" in shown
+    assert "東京 (4)" in shown
+    assert not [word for word in ("main_line", "not_used", "node-", "Jorg", "link_names") if word in shown]
+
+
 def test_partners_are_nodes_and_rounds_are_not_decisions(capsys):
     scores = {0: {2: 1, 3: 0}, 1: {2: 0, 3: 1}, 4: {2: 1, 3: 1}}
     scores |= {2: {0: 1, 1: 0, 4: 0}, 3: {0: 0, 1: 1, 4: 0}}

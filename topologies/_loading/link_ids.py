@@ -2,9 +2,10 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import Invalid, Problem, format_key_path
+from vicinal.topologies._files.naming import replace_control_characters
 from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies._sections.key_paths import LINK_NAMES
 
@@ -51,7 +52,29 @@ def _name_problem(problem: Problem, names: Mapping[str, str]) -> Problem:
 
 def name_links(loaded: LoadedScenario, links: Iterable[Link]) -> dict[str, str]:
     """Return id -> name for those links whose id is not the user's name."""
-    names = getattr(loaded.spec.environment, LINK_NAMES, None) or {}
-    if loaded.environment._links_need_ids:
-        names = names | {i: str(node) for i, node in loaded.nodes.items() if str(node) != i}
+    names = _collect_names(loaded)
     return {link.name: names[link.name] for link in links if link.name in names}
+
+
+def restore_link_names(loaded: LoadedScenario, table: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``[environment]`` or a private input for display, with names for the ids of any links."""
+    if LINK_NAMES not in type(loaded.spec.environment).model_fields:
+        return table
+    names = {i: replace_control_characters(name) for i, name in _collect_names(loaded).items()}
+
+    def rename(value: object) -> object:
+        if isinstance(value, Mapping):
+            return {rename(key): rename(entry) for key, entry in value.items()}
+        if isinstance(value, list):
+            return [rename(entry) for entry in value]
+        return names.get(value, value) if isinstance(value, str) else value
+
+    return {key: x if isinstance(x, str) else rename(x) for key, x in table.items() if key != LINK_NAMES}
+
+
+def _collect_names(loaded: LoadedScenario) -> dict[str, str]:
+    """Return id -> name for all that may be a link, and whose id is not the user's name."""
+    names: dict[str, str] = getattr(loaded.spec.environment, LINK_NAMES, None) or {}
+    if loaded.environment._links_need_ids:
+        return names | {i: str(node) for i, node in loaded.nodes.items() if str(node) != i}
+    return names
