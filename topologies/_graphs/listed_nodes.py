@@ -3,13 +3,16 @@
 import math
 import re
 from collections.abc import Hashable, Iterable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import invalid
 from vicinal.node._user_code.nodes import key_from_json, key_to_json
 from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._graphs.edge_data import list_stated_nodes
 from vicinal.topologies._graphs.graph_attributes import collect_attributes, list_arcs
+
+if TYPE_CHECKING:
+    import networkx as nx
 
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
 
@@ -42,6 +45,12 @@ def read_listed_nodes(topology: Mapping[str, Any]) -> dict[str, Any]:
     """Return the nodes of an unvalidated ``[topology]`` that lists its edges, by id."""
     nodes = {str(node): node for node in list_stated_nodes(topology)}
     return {agent: nodes[name] for name, agent in assign_agent_ids(nodes).items()}
+
+
+def list_agents_as_given(topology: object, graph: nx.DiGraph) -> list[str]:
+    """Return the ids of a validated ``[topology]``'s graph in the user's order. The graph sorts them."""
+    noted = dict(getattr(topology, "native_nodes", None) or ())
+    return [i for i in dict.fromkeys([*graph.graph.get("nodes", noted), *graph]) if i in graph]
 
 
 def complete_function_sections(data: dict[str, Any]) -> None:

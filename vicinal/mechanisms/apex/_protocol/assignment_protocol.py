@@ -96,9 +96,13 @@ def matching_sides(own: ApexInput) -> tuple[tuple[str, ...], ...] | None:
 
 
 def serialise_public_parameters(rules: ApexRules, own: ApexInput) -> str:
-    """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement."""
+    """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement.
+
+    The hash also seeds the draw. So it leaves out ``agent_order``, which must matter only in a tie.
+    """
+    hashed = {key: value for key, value in rescale_token_amounts(rules).items() if key != "agent_order"}
     public = {key: value for key, value in own.items() if key in PUBLIC_INPUT_KEYS}
-    return _serialise(json.dumps(rescale_token_amounts(rules), sort_keys=True), public)
+    return _serialise(json.dumps(hashed, sort_keys=True), public)
 
 
 @reuse_last_result
@@ -129,6 +133,7 @@ def build_market(
         forbidden,
         private_input.get("complete", False),
         "regulariser" in rules,
+        tuple(rules["agent_order"]) if "agent_order" in rules else None,
     )
 
 

@@ -7,6 +7,7 @@ An agent's *matrix index* is on the opposite side: a column for a row agent, and
 
 import functools
 import random
+from collections import Counter, defaultdict, deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -71,6 +72,8 @@ class AssignmentMarket:
         forbidden: the (row agent, index of an item or partner) pairs that must not occur.
         complete: whether every matching must have as many pairs as ``forbidden`` permits.
         square: whether every place is a column. Otherwise every open item is.
+        agent_order: the ids in the order that breaks ties, which may include absent agents; None means
+            ascending.
 
     Attributes:
         size: the number of rows, which is also the number of places.
@@ -87,6 +90,7 @@ class AssignmentMarket:
         forbidden: tuple[tuple[str, int], ...] = (),
         complete: bool = False,
         square: bool = False,
+        agent_order: tuple[str, ...] | None = None,
     ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
         rows = [entry for entry in wishes if entry[1] == 0]
@@ -114,6 +118,16 @@ class AssignmentMarket:
             self._lay_out_partners(rows, columns, sides, size, symmetric=symmetric)
         self.allowed = self._find_allowed_pairs(forbidden) if forbidden else None
         self._identical_groups = self.identical_groups() if symmetric else []
+        self._precedence = None if agent_order is None else self._order_rows_and_columns(agent_order)
+
+    def _order_rows_and_columns(self, agent_order: Sequence[str]) -> tuple[IntegerArray, IntegerArray]:
+        """Return the rows and the columns in the order of their agents. Items and dummies stay in place."""
+        rows, columns = np.arange(self.size), np.arange(len(self.places))
+        seats = [self.seats[agent] for agent in agent_order if agent in self.seats]
+        for side, indices in enumerate((rows, columns)):
+            ordered = [k for agent_side, k in seats if agent_side == side]
+            indices[: len(ordered)] = ordered
+        return rows, columns
 
     def _lay_out_items(
         self, agents: list[AgentPreferences], capacities: tuple[int, ...] | None, *, square: bool
@@ -207,7 +221,7 @@ class AssignmentMarket:
         """Compute one round's assignment, and every agent's prices, lottery and charge."""
         row_weights, column_weights = self.bid_weighted_utilities(bids)
         assignment = solve_assignment(
-            row_weights + column_weights, self.allowed, self.places, self._latest_prices
+            row_weights + column_weights, self.allowed, self.places, self._latest_prices, self._precedence
         )
         self._latest_prices = assignment.prices
         pools = self.equal_treatment_groups(bids)
@@ -258,12 +272,13 @@ class AssignmentMarket:
                 # Shuffle by sorting random keys. Unlike shuffle(), this is stable across Python versions.
                 keys = [rng.random() for _ in labels]
                 shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
-            column = shuffled[1, column[shuffled[0]]]
+            column = shuffled[1, _sort_within_pools(column, settled.pools)[shuffled[0]]]
         return self.assigned_matrix_index(column, agent)
 
     def maximise_welfare(self) -> IntegerArray:
         """Return the column of each row in the first assignment with the largest sum of utilities."""
-        return solve_assignment(self.own + self.theirs, self.allowed, self.places).column
+        weights = self.own + self.theirs
+        return solve_assignment(weights, self.allowed, self.places, None, self._precedence).column
 
     def to_outcome_index(self, agent: AgentId, place: int) -> int:
         """Convert an index of the assignment matrix to an index into the agent's list of items or partners.
@@ -304,6 +319,26 @@ class AssignmentMarket:
         return int(column[k] if side == 0 else (column == k).argmax())
 
 
+def _sort_within_pools(column: IntegerArray, pools: IntegerArray) -> IntegerArray:
+    """Return the lexicographically first assignment that exchanges within pools can make of ``column``.
+
+    All of these give the same lotteries, so a seed must draw the same outcome from each.
+    """
+    row_pools, column_pools = pools.tolist()
+    vacant: dict[int, deque[int]] = defaultdict(deque)  # the places of each pool of columns, ascending
+    for j in sorted(column.tolist()):
+        vacant[column_pools[j]].append(j)
+    owed: dict[int, Counter[int]] = defaultdict(Counter)  # how many of them each pool of rows gets
+    for pool, j in zip(row_pools, column.tolist(), strict=True):
+        owed[pool][column_pools[j]] += 1
+    first = []
+    for pool in row_pools:
+        _, other = min((vacant[other][0], other) for other, count in owed[pool].items() if count)
+        owed[pool][other] -= 1
+        first.append(vacant[other].popleft())
+    return np.array(first, np.int64)
+
+
 def _count_possible_pairs(
     rows: Sequence[AgentPreferences],
     columns: Sequence[AgentPreferences],
@@ -339,9 +374,10 @@ def get_cached_market(
     forbidden: tuple[tuple[str, int], ...],
     complete: bool,
     square: bool,
+    agent_order: tuple[str, ...] | None,
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
-    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete, square)
+    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete, square, agent_order)
 
 
 @functools.lru_cache(maxsize=128)

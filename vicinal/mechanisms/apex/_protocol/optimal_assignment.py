@@ -32,7 +32,8 @@ class Assignment:
     """An optimal assignment of n rows to m columns.
 
     Attributes:
-        column: (n,) the column of each row, in the lexicographically first optimal assignment.
+        column: (n,) the column of each row, in the lexicographically first optimal assignment, with rows
+            and columns in the order of ``precedence``.
         loss: (n, m) the decrease of the optimum when row i and one place of column j are removed. It is
             non-negative if the weights are.
         prices: (m,) prices at which every row likes its own column best.
@@ -48,6 +49,7 @@ def solve_assignment(
     allowed: NDArray[np.bool_] | None = None,
     places: IntegerArray | None = None,
     start: IntegerArray | None = None,
+    precedence: tuple[IntegerArray, IntegerArray] | None = None,
 ) -> Assignment:
     """Find the assignment of agents (rows) to items or partners (columns) with the largest total weight.
 
@@ -55,6 +57,7 @@ def solve_assignment(
         allowed: (n, m) the pairs that may be used, which must contain an assignment; None allows all.
         places: (m,) the number of rows that each column takes, at least 1 and n in all; None means one each.
         start: the ``prices`` of a similar problem. They save time, and do not affect the result.
+        precedence: all rows and all columns, in the order that breaks ties; None means ascending.
 
     Raises:
         ArithmeticError: if the weights are too large, or the solver's answer is not optimal.
@@ -94,7 +97,9 @@ def solve_assignment(
     # agents can be reassigned, without lowering the total weight.
     free = moves + back == 0
     if int(free.sum()) > n:
-        column = _first_optimal_assignment(column, free)
+        rows, columns = precedence or (np.arange(n), np.arange(m))
+        first = _first_optimal_assignment(columns.argsort()[column[rows]], free[rows][:, columns])
+        column = columns[first][rows.argsort()]
     return Assignment(column, assigned_weights + back, (paths.min(axis=1) - paths.min(axis=0)) // 2)
 
 

@@ -42,6 +42,7 @@ class ApexRules(TypedDict):
     budget_shares: NotRequired[dict[str, float]]  # unequal budgets, as multiples of their mean, ``budget``
     regulariser: NotRequired[str]
     max_gain: NotRequired[float]
+    agent_order: NotRequired[list[str]]  # breaks ties between assignments; absent if it is that of the ids
 
 
 class ApexInput(TypedDict):

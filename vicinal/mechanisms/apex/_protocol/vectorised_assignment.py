@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 _IMPLEMENTED_RULES = """
     rounds budget cap rule draw revision lag start eta max_gain stopping.tolerance stopping.max_rounds
+    agent_order
 """
 
 
