@@ -8,6 +8,7 @@ from functools import cache
 import networkx as nx
 import numpy as np
 import pytest
+from scipy.optimize import linprog
 
 import vicinal
 from vicinal._results.judge.run_loading import load_recorded_run
@@ -285,3 +286,154 @@ def test_no_false_list_of_links_pays_under_maxmin(has_tables, seed):
     if not has_tables:
         least = min(supply / sum(link in x for x in needs.values()) for link, supply in supplies.items())
         assert honest.allocation["a"][0] == pytest.approx(least)
+
+
+@each_seed
+@pytest.mark.parametrize(("agents", "kinds"), [("abc", 2), ("ab", 3)])
+@pytest.mark.parametrize("valuation", ["corn", "grid"])
+def test_unique_taxes_leave_truth_as_the_only_equilibrium(valuation, agents, kinds, seed):
+    rng = np.random.default_rng(seed)
+    types, prior = 2 + rng.uniform(0.1, 0.3, kinds).cumsum(), rng.dirichlet([5] * kinds)
+    environment = {"valuation": valuation, "types": types.tolist(), "prior": prior.tolist()}
+    environment |= {"cost": 0.2} if valuation == "grid" else {}
+    mechanism = {"name": "fair-bayesian", "eps": 0.002, "taxes": "unique"}
+    profiles = list(itertools.product(range(kinds), repeat=len(agents)))
+    payoffs = {}  # reports -> by agent and true type
+    for reports in profiles:
+        values = dict(zip(agents, types[list(reports)].tolist(), strict=True))
+        result = run(nx.path_graph(agents), mechanism, environment=environment | {"values": values})
+        x, taxes = np.array([result.allocation[i] for i in agents]), [[result.taxes[i]] for i in agents]
+        used = np.minimum(x, 2 * types)
+        payoffs[reports] = (
+            types * (2 * x - x**2) if valuation == "corn" else types * used - used**2 / 4
+        ) - taxes
+
+    def is_best_reply(k, strategies):
+        expected = np.zeros((kinds, kinds))  # by report and true type
+        for profile in profiles:
+            reports = [strategy[kind] for strategy, kind in zip(strategies, profile, strict=True)]
+            reports[k] = profile[k]
+            expected[profile[k]] += prior[list(profile)].prod() / prior[profile[k]] * payoffs[*reports][k]
+        return (expected[strategies[k], range(kinds)] >= expected.max(axis=0) - 1e-9).all()
+
+    everybody = itertools.product(itertools.product(range(kinds), repeat=kinds), repeat=len(agents))
+    equilibria = [x for x in everybody if all(is_best_reply(k, x) for k in range(len(agents)))]
+    assert equilibria == [(tuple(range(kinds)),) * len(agents)]
+
+
+@pytest.mark.parametrize("seed", [0, 3])
+@pytest.mark.parametrize("kind", ["contribution", "typed-game"])
+def test_no_strategy_gains_in_an_endless_game(kind, seed):
+    rng = np.random.default_rng(seed)
+    delta, prior = float(rng.choice([0.3, 0.5, 0.7])), [[0.5, 0.5], [0.25, 0.75]][seed % 2]
+    if kind == "contribution":
+        costs = [1.2, float(rng.choice([0.2, 0.4, 0.6]))]
+        own = np.array([[[0, 1], [1 - c, 1 - c]] for c in costs])  # by type, own action and the other's
+        tables, game = (
+            [own, own.transpose(0, 2, 1)],
+            {"costs": costs, "prior": prior, "types": dict.fromkeys("ab", 1.2)},
+        )
+    else:
+        tables, player = rng.integers(0, 6, (2, 2, 2, 2)), {"types": ["s", "t"], "actions": ["x", "y"]}
+    rewards = [np.stack([table] * 2, axis=1 - k) for k, table in enumerate(tables)]
+    if kind == "typed-game":
+        rows = zip("ab", rewards, strict=True)
+        game = {"players": {i: player | {"prior": prior, "rewards": table.tolist()} for i, table in rows}}
+    game |= {"kind": kind, "endless": True, "stages": 2, "delta": delta}
+    result = run([("a", "b")], "dynamic-game", environment=game)
+    loaded = scenario_from_arguments([("a", "b")], agent="dynamic-game", environment=game)
+    policy = cached_solver(loaded.rules, ("a", "b")).solve_policy()
+    horizon, known = math.ceil(math.log(1e-7, delta)), {}
+
+    def expect(me, own_type, weights, beliefs, history, deviates):
+        """Return a type's payoff from here on, where ``weights`` are the chances of the other's types."""
+        if len(history) == horizon or not weights.any():
+            return 0.0
+        state = policy.find_state(history) if policy.by_history else np.round(beliefs, 9).tobytes()
+        key = me, own_type, deviates, len(history), state, round(weights[0] / weights.sum(), 9)
+        if key not in known:
+            flat, _ = policy.action_probabilities(len(history), beliefs, history)
+            chances = tuple(array[:, :, 0] for array in split_player_arrays(policy.game, flat[None]))
+            payoffs = np.zeros(2)
+            for actions in itertools.product((0, 1), repeat=2):
+                reached = weights / weights.sum() * chances[1 - me][:, actions[1 - me]]
+                after = (*history, actions)
+                next_beliefs = policy.beliefs_after(beliefs, chances, after)
+                later = expect(me, own_type, reached, next_beliefs, after, deviates)
+                now = reached.sum() * tables[me][own_type][actions]
+                payoffs[actions[me]] += (1 - delta) * now + delta * later
+            known[key] = payoffs.max() if deviates else payoffs @ chances[me][own_type]
+        return weights.sum() * known[key]
+
+    assert "best-deviation" in read_sentences(result)
+    for me, own_type in itertools.product((0, 1), repeat=2):
+        start = me, own_type, np.array(prior), policy.game.prior, ()
+        stated = list(result.expected_payoffs["ab"[me]].values())[own_type]
+        assert expect(*start, False) == pytest.approx(stated, abs=1e-5)
+        assert expect(*start, True) < expect(*start, False) + 1e-5
+
+
+@each_seed
+@pytest.mark.parametrize("name", ["apex-allocation", "apex-matching"])
+def test_the_certificate_of_items_and_partners_is_the_best_gain_of_any_plan(name, seed, tmp_path):
+    rng, rounds, is_matching = random.Random(seed), 200, name == "apex-matching"
+    agents = "abcxyz" if is_matching else "abc"
+    scores = {i: rng.sample(range(6), 3) for i in agents}
+    environment = {"side": list("abc")} if is_matching else {"items": list("xyz")}
+    mechanism = {"name": name, "rounds": rounds}
+    result = run(
+        nx.path_graph(agents), mechanism, tmp_path / "run", environment=environment | {"scores": scores}
+    )
+    reports = load_recorded_run(tmp_path / "run").results
+    bids = np.array([reports[i]["bids"] for i in agents]) / UNIT
+    outcomes = [[*p, *np.argsort(p)][: len(agents)] for p in itertools.permutations(range(3))]
+    utilities = np.array(
+        [scale(scores[i])[column] for i, column in zip(agents, np.transpose(outcomes), strict=True)]
+    )
+    for k, agent in enumerate(agents):
+        # A bid and a report can only pick an outcome in each round, and pay what the others lose by it.
+        others = bids.T @ utilities - np.outer(bids[k], utilities[k])
+        charges = (others.max(axis=1, keepdims=True) - others).ravel()
+        one_per_round = np.kron(np.eye(rounds), np.ones(len(outcomes)))
+        budget = max(rounds, result.spent[agent])
+        plan = linprog(-np.tile(utilities[k], rounds), [charges], [budget], one_per_round, np.ones(rounds))
+        assert -plan.fun / rounds - result.utilities[agent] == pytest.approx(result.bounds[agent], abs=1e-4)
+
+
+@each_seed
+@pytest.mark.parametrize("name", ["apex-allocation", "apex-matching"])
+def test_no_constant_bid_beats_the_certificate_of_a_regularised_assignment(name, seed, tmp_path):
+    rng, rounds, is_matching = random.Random(seed), 60, name == "apex-matching"
+    agents = "abcxyz" if is_matching else "abc"
+    scores = {i: rng.sample(range(6), 3) for i in agents}
+    environment = {"scores": scores} | ({"side": list("abc")} if is_matching else {"items": list("xyz")})
+    mechanism = {
+        "name": name,
+        "rounds": rounds,
+        "regulariser": "entropy",
+        "beta": 2.0,
+        "cap": 6,
+        "max_gain": 0.9,
+    }
+    result = run(nx.path_graph(agents), mechanism, tmp_path / "run", environment=environment)
+    reports = load_recorded_run(tmp_path / "run").results
+    weights = [np.outer(np.array(reports[i]["bids"]) / UNIT, scale(scores[i])) for i in agents]
+    totals = np.stack(weights[:3], axis=1) + (np.stack(weights[3:], axis=2) if is_matching else 0)
+
+    def solve(weights):
+        """Return the lotteries and their objective, by Sinkhorn's scaling."""
+        x = np.exp(weights / 2)
+        while np.abs(x.sum(axis=-1) - 1).max() > 1e-6:
+            x /= x.sum(axis=-1, keepdims=True)
+            x /= x.sum(axis=-2, keepdims=True)
+        return x, (x * (weights - 2 * np.log(x))).sum(axis=(-2, -1))
+
+    assert solve(totals)[0][:, 0].mean(axis=0) == pytest.approx(result.allocation["a"][:3], abs=1e-4)
+    others = totals.copy()
+    others[:, 0] -= weights[0]
+    _, rest = solve(others)
+    for bid, *ballot in itertools.product(np.geomspace(0.2, 8, 8), *[(0, 0.5, 1)] * 3):
+        chances, value = solve(others + np.outer([bid, 0, 0], ballot))
+        if (rest - value + bid * chances[:, 0] @ ballot).sum() <= rounds:
+            gain = chances[:, 0].mean(axis=0) @ scale(scores["a"]) - result.utilities["a"]
+            assert gain <= result.bounds["a"] + 1e-4
