@@ -1,7 +1,7 @@
 """The checks that ``vicinal check`` adds to those of a run, because they need the record or cvxpy."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -11,9 +11,11 @@ from vicinal.interface.checks import Check, measured
 
 if TYPE_CHECKING:
     from vicinal._results.judge.recorded_run import RecordedRun
+    from vicinal.node.protocol.numbers import Matrix, Vector
 
 CENTRAL_SOLVER = "central-solver"
 RECORDED_TAXES = "recorded-taxes"
+ANY_SUM = (-math.inf, math.inf)
 # Clarabel is asked for twelve digits, and is trusted with half of them.
 _SOLVER_TOLERANCE = 1e-6
 
@@ -30,26 +32,24 @@ def check_recorded_taxes(
     run: RecordedRun,
     payments: float,
     tolerance: float,
+    list_flaws: Callable[[Matrix, Vector], Iterator[str]],
     *,
-    allows_surplus: bool = False,
-    is_outcome: bool = True,
+    allowed_sums: tuple[float, float] = (0.0, 0.0),
 ) -> Iterator[Check]:
     """Yield the check that the last recorded taxes balance, if there are any.
 
-    If their round ``is_outcome``, each must also be the reported one, to half the digits.
+    ``list_flaws`` gets that round's amounts and taxes by agent, and finds the errors that cancel in the sum.
+    ``allowed_sums`` has the least and the largest sum that count as balanced.
     """
     if run.free or run.missing_rounds():
         return
-    _, taxes = run.complete("tax")
-    if len(taxes):
-        total = math.fsum(taxes[-1, :, 0])
-        imbalance = min(total, 0.0) if allows_surplus else total
-        error = relative_error(imbalance, float(np.abs(taxes[-1]).sum()), payments)
+    (_, amounts), (_, taxes) = run.complete("allocation"), run.complete("tax")
+    if len(taxes) and len(amounts):
+        last = taxes[-1, :, 0]
+        total = math.fsum(last)
+        imbalance = total - float(np.clip(total, *allowed_sums))
+        error = relative_error(imbalance, float(np.abs(last).sum()), payments)
         reason = f"sum of the taxes in the last recorded round ({total:.2e}), relative to all payments"
-        reported = np.array([run.results[agent]["tax"] for agent in run.agents])
-        gaps = np.abs(taxes[-1, :, 0] - reported)
-        flaw = None
-        largest_gap = relative_error(float(gaps.max()), float(np.abs(reported).sum()), payments)
-        if is_outcome and largest_gap > math.sqrt(tolerance):
-            flaw = f"agent {run.agents[gaps.argmax()]} has recorded another tax than it reports"
-        yield measured(RECORDED_TAXES, error, tolerance, reason, flaw)
+        if allowed_sums == ANY_SUM:
+            reason = "each tax in the last recorded round; their sum need not balance there"
+        yield measured(RECORDED_TAXES, error, tolerance, reason, next(list_flaws(amounts[-1], last), None))

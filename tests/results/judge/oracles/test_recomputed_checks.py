@@ -174,12 +174,13 @@ def test_cvxpy_finds_a_poor_optimum_of_the_judge_of_flows(monkeypatch):
         ("tax", -1, -1.0, {"recorded-taxes"}),
         ("tax", -1, 99.0, {"recorded-taxes"}),
         ("allocation", 0, 1.0, {"feasibility"}),
+        ("allocation", 0, -9.0, {"feasibility"}),
         ("in_use", 1, 1.0, {"feasibility"}),
     ],
 )
 def test_recorded_flows_must_fit_in_every_round_and_balance_in_the_last(name, row, error, failed):
     run = play_flows()
-    fields = {"allocation": "allocation", "in_use": "allocation", "tax": "tax"}
+    fields = {"allocation": "allocation", "in_use": "allocation", "tax": "tax", "factor": "factor"}
     series = {key: np.tile(run.read(field, AGENTS), (3, 1)) for key, field in fields.items()}
     series[name][row, 2] += error
     for k, agent in enumerate(AGENTS):
@@ -201,6 +202,7 @@ def test_a_payoff_below_or_above_the_best_response_fails(sign):
     [
         ("allocation", 0, 0.1, set()),
         ("allocation", 1, -0.1, {"feasibility"}),
+        ("allocation", 1, -2e-5, {"feasibility"}),
         ("tax", 1, 1.0, set()),
         ("tax", 2, -1.0, {"recorded-taxes"}),
         ("tax", 2, 99.0, {"recorded-taxes"}),

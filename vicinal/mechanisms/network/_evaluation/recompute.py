@@ -76,6 +76,9 @@ def check_reported_results(
         for field, reported, expected, scale in (("tax", result["tax"], taxes[i], tax_scale), *fields):
             if not relative_difference(reported, expected, scale) <= RECOMPUTE_TOLERANCE:
                 flaws.append(f"agent {i} reports {field} {reported}, but the quotes give {expected}")
+        group = contract.group if isinstance(contract := contracts[i], LinearContract) else None
+        if group is not None and result["allocation"] != results[group.members[0]]["allocation"]:
+            flaws.append(f"agent {i} reports another amount than {group.members[0]}, who is in its group")
         # All agents must agree on whether the result was proved accurate. Flag an agent unless more than half
         # of all agents report the same as it does.
         if 2 * proofs[result["proved"]] <= len(results):

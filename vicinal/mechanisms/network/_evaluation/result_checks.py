@@ -77,7 +77,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of feasibility, budget balance, individual rationality and deviations."""
     group = f"{found.mechanism}: guarantees"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
-    text = f"largest relative overload at the end or in a recorded round; fullest link: {busiest}"
+    text = f"relative overload or negative amount, at the end or in a recorded round; fullest link: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, found.numbers.get("overloaded_edge"), group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(

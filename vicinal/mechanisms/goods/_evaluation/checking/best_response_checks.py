@@ -56,11 +56,23 @@ class BestResponseChecks(OutcomeChecks):
     def list_converged_allocations(self) -> list[Matrix]:
         if self.run.free or self.run.missing_rounds():
             return []
+        rounds, allocations = self.run.complete("allocation")
+        return list(allocations[np.isin(rounds, self._list_converged_rounds())])
+
+    def is_outcome_recorded(self) -> bool:
+        last_round = self.run.complete("tax")[0][-1:]
+        return super().is_outcome_recorded() or bool(np.isin(last_round, self._list_converged_rounds()).all())
+
+    def _list_converged_rounds(self) -> list[int]:
         rounds, residuals = self.run.complete("residual")
         threshold = max(self.rebuilt.threshold, message_rounding_error(self.rebuilt, self.messages))
-        converged = rounds[(residuals <= threshold).all(axis=(1, 2))]
-        allocation_rounds, allocations = self.run.complete("allocation")
-        return list(allocations[np.isin(allocation_rounds, converged)])
+        return list(map(int, rounds[(residuals <= threshold).all(axis=(1, 2))]))
+
+    def allow_infeasibility(self) -> float:
+        if self.public:
+            return super().allow_infeasibility()
+        # Each agent stops within its own tolerance, which may be finer than the limit of efficiency.
+        return float(self.rules["stopping"]["tolerance"]) * self.scale * len(self.agents) / self.largest
 
     def check_equilibrium(self) -> Check:
         """Compare the agents' final messages with the closed-form equilibrium."""

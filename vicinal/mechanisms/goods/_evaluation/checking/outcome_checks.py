@@ -1,14 +1,19 @@
 """What ``vicinal check`` adds to a run's own checks of goods, however the agents have found the outcome."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal._base.spelling import format_count
 from vicinal.interface.checks import FEASIBILITY, RATIONALITY, Check, inapplicable, measured, unchecked
-from vicinal.mechanisms._recorded_checks import CENTRAL_SOLVER, check_recorded_taxes, compare_central_solvers
+from vicinal.mechanisms._recorded_checks import (
+    CENTRAL_SOLVER,
+    RECORDED_TAXES,
+    check_recorded_taxes,
+    compare_central_solvers,
+)
 from vicinal.mechanisms.game._schema import goods_rules
 from vicinal.mechanisms.game.outcome import allocation_error_scale
 from vicinal.mechanisms.goods._evaluation.checking import convex_planner, reported_outcomes
@@ -27,7 +32,7 @@ from vicinal.node.utilities._bundles.utility import limit_reach
 
 if TYPE_CHECKING:
     from vicinal._results.judge.recorded_run import RecordedRun
-    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.protocol.numbers import Matrix, Vector
 
 
 class OutcomeChecks:
@@ -77,6 +82,14 @@ class OutcomeChecks:
         """Return the recorded allocations of the rounds in which all agents had converged."""
         return []
 
+    def allow_infeasibility(self) -> float:
+        """Return the limit of ``feasibility``, relative to the largest amount."""
+        return self.accuracy * (2 if self.public else len(self.agents))
+
+    def is_outcome_recorded(self) -> bool:
+        """Return whether the last recorded round is late enough to hold the outcome."""
+        return self.run.loaded.spec.record.every <= 1
+
     def payoff(self, agent: str) -> float:
         return self.utilities[agent].value(self.allocation[agent]) - self.taxes[agent]
 
@@ -97,28 +110,50 @@ class OutcomeChecks:
         return measured(
             FEASIBILITY,
             float(errors.max()) / self.largest,
-            self.accuracy * (2 if self.public else len(self.agents)),
+            self.allow_infeasibility(),
             f"largest {quantity}, relative to the largest amount, at the end {rounds}; the limit follows "
-            "from that of efficiency",
+            "from the tolerance",
         )
 
-    def check_recorded_taxes(self) -> Iterator[Check]:
+    def check_recorded_taxes(self) -> Iterable[Check]:
+        if not self.is_outcome_recorded():
+            return [unchecked(RECORDED_TAXES, "record.every has left out the rounds after convergence")]
         paid = math.fsum(
             float(np.abs(self.optimum.prices[i] * self.allocation[i]).sum()) for i in self.agents
         )
-        return check_recorded_taxes(self.run, max(paid, self.money), self.accuracy)
+        return check_recorded_taxes(self.run, max(paid, self.money), self.accuracy, self._list_recorded_flaws)
+
+    def _list_recorded_flaws(self, amounts: Matrix, taxes: Vector) -> Iterator[str]:
+        """Describe each agent whose last recorded round is not its outcome, or leaves it with a loss."""
+        # That round may be a step away from the outcome, so the two need agree only to half the digits.
+        precision = math.sqrt(self.accuracy)
+        payments = max(self.money, math.fsum(map(abs, self.taxes.values())))
+        for i, x, tax in zip(self.agents, amounts, taxes.tolist(), strict=True):
+            if abs(tax - self.taxes[i]) > precision * payments:
+                yield f"agent {i} has recorded another tax than it reports"
+            elif np.abs(x - self.allocation[i]).max() > precision * self.largest:
+                yield f"agent {i} has recorded another amount than it reports"
+            elif (loss := self._measure_loss(i, x, tax)) is not None and loss > self.accuracy:
+                yield f"agent {i} loses by taking part in the last recorded round"
+
+    def _measure_loss(self, agent: str, x: Vector, tax: float) -> float | None:
+        """Return an agent's relative loss against its outside option, or None if its bounds exclude that."""
+        utility, share = self.utilities[agent], self.share
+        if self.rules.get("at_most"):
+            nearby = limit_reach(utility, x) if has_joint_limits(self.rules) else utility
+            share = np.minimum(share, nearby.demand(np.zeros(utility.goods)))
+        if isinstance(utility, BoundedUtility) and not utility.allows(share):
+            return None
+        payoff = utility.value(x) - tax
+        return (utility.value(share) - payoff) / max(self.money, abs(payoff))
 
     def check_individual_rationality(self) -> Check:
         """Check that no agent is worse off than with a free equal share, or with no public good."""
-        losses = []
-        for i, utility in self.utilities.items():
-            share = self.share
-            if self.rules.get("at_most"):
-                nearby = limit_reach(utility, self.allocation[i]) if has_joint_limits(self.rules) else utility
-                share = np.minimum(share, nearby.demand(np.zeros(utility.goods)))
-            if not isinstance(utility, BoundedUtility) or utility.allows(share):
-                payoff = self.payoff(i)
-                losses.append(((utility.value(share) - payoff) / max(self.money, abs(payoff)), i))
+        losses = [
+            (loss, i)
+            for i in self.agents
+            if (loss := self._measure_loss(i, self.allocation[i], self.taxes[i])) is not None
+        ]
         if not losses:
             return inapplicable(
                 RATIONALITY, "an equal share, the outside option, is outside every agent's bounds"
