@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
 RESUMED_ADVICE = (
-    "the agent had resumed from a snapshot, which comes back like a message, for example with a tuple for a "
-    "namedtuple; convert such values when you resume"
+    "the agent had resumed from a snapshot, which comes back like a message, and so with a plain value "
+    "for a subclass, or in a mechanism a tuple for a list; convert such values when you resume"
 )
 
 

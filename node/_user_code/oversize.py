@@ -128,8 +128,9 @@ def _list_parts(value: Any) -> Collection[Any]:
 
 @functools.lru_cache(1024)
 def _name_sent_fields(cls: Any) -> tuple[str, ...]:
-    if is_model(cls):  # unless it is declared, it decides itself what it dumps
-        return tuple(cls.model_fields) if find_name(cls) else ()
+    if is_model(cls):  # unless it has a name, it decides itself what it dumps
+        sent = (name for name, field in cls.model_fields.items() if not field.exclude)
+        return tuple(sent) if find_name(cls) else ()
     return tuple(field.name for field in fields(cls)) if is_dataclass(cls) else ()
 
 

@@ -1,4 +1,4 @@
-"""Keep the tuples, keys, sets and infinities of data that is stored as JSON.
+"""Keep the types of data that is stored as JSON.
 
 An input is *packed*: tags inside it mark what JSON would lose. A result is *split* into plain data, which
 tables and checks read as usual, and its *types*, from which the user gets it back as it was.
@@ -8,87 +8,61 @@ import ast
 import contextlib
 import json
 import math
-from collections import deque
-from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, fields, is_dataclass
+import os
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import numpy as np
 
-from vicinal.node._arrays.references import is_reference, load_arrays
-from vicinal.node._user_code.classes import OBJECT_TAG, find_name
+from vicinal.broker._arrays import has_portable_type
+from vicinal.node._arrays.references import KEY as ARRAY_KEY
+from vicinal.node._arrays.references import is_array, is_reference, load_arrays
+from vicinal.node._user_code.classes import OBJECT_TAG, find_name, name_own_classes
 from vicinal.node._user_code.data_limits import TOO_DEEP, describe_excess
-from vicinal.node._user_code.divergence import has_infinity
-from vicinal.node._user_code.instances import MODEL_KEY, UnreadableInstance, rebuild, take_apart
-from vicinal.node._user_code.nodes import (
-    KEYS_TAG,
-    SET_TYPES,
-    key_from_json,
-    key_to_json,
-    name_set_type,
-    sort_members,
+from vicinal.node._user_code.instances import (
+    KNOWN_TYPES,
+    MODEL_KEY,
+    Door,
+    UnreadableInstance,
+    encode_parts,
+    locate_refusal,
+    name_known_type,
+    rebuild,
+    show_plain,
 )
+from vicinal.node._user_code.library_types import build_graph
+from vicinal.node._user_code.nodes import key_from_json, key_to_json
+from vicinal.node._user_code.packing import KEYS_TAG, SET_TYPES
+from vicinal.node._user_code.standard_types import UnsupportedValue, sort_members
 
 TUPLE_TAG = "vicinal:tuple"
-_INFINITY_TAG = "vicinal:infinity"
+_INFINITY_TAG = "vicinal:infinity"  # also for NaN
 _INTEGER_TAG = "vicinal:integer"
-_GRAPH_TAG = "vicinal:graph"
+_GRAPH_TAG = "vicinal:graph"  # up to version 0.21
+PACKED_NAN = {_INFINITY_TAG: "nan"}
 _SCALAR_TYPES = frozenset({float, int, str, bool, type(None)})
 # Python writes no integer of more than 4,300 digits as a decimal, and so not as JSON.
 _JSON_INTEGER_LIMIT = 10**4300
 _MAX_FLOAT_BITS = 1023  # tables and checks read a result's numbers as floats
+_MAX_INLINE_BYTES = 1 << 12  # a frame has an array for each column, and short ones do not deserve a file
 
 
 def name_keys(keys: Collection[Any]) -> list[str]:
     """Return a different text for each key, also for 1 and "1"."""
     names = [str(key) if type(key) in _SCALAR_TYPES else _name_key(key) for key in keys]
-    return names if len(set(names)) == len(names) else [repr(key) for key in keys]
+    if len(set(names)) < len(names):
+        names = [repr(key) for key in keys]
+    return names if len(set(names)) == len(names) else [f"{name} {k}" for k, name in enumerate(names)]
 
 
 def _name_key(key: Any) -> str:
+    if isinstance(key, np.datetime64 | np.timedelta64):
+        return str(key)
     if isinstance(key, frozenset):
         return f"{{{', '.join(sorted(map(_name_key, key)))}}}"
     return str(key_from_json(key_to_json(key)))
-
-
-@dataclass(frozen=True)
-class _ExactKey:
-    """A key inside a declared instance, which keeps its type where another date or UUID would become text."""
-
-    key: Any
-
-    def __str__(self) -> str:
-        return _name_key(self.key)
-
-    def __repr__(self) -> str:
-        return repr(self.key)
-
-
-def _tag_objects(value: Any) -> Any:
-    """Return a declared instance with a tagged dict for itself, and for each part that JSON would change."""
-    if type(value) in (list, tuple):
-        return type(value)(map(_tag_objects, value))
-    if type(value) is dict:
-        keys = [
-            key if type(key) in _SCALAR_TYPES or isinstance(key, np.generic) else _ExactKey(key)
-            for key in value
-        ]
-        return dict(zip(keys, map(_tag_objects, value.values()), strict=True))
-    if type(value) in _SCALAR_TYPES or isinstance(value, np.ndarray | np.generic):
-        return value
-    return {OBJECT_TAG: _tag_objects([*take_apart(value)])}
-
-
-def _pack_key(key: Any) -> Any:
-    if type(key) is _ExactKey:
-        if type(key.key) is tuple:
-            return [_pack_key(part if isinstance(part, np.generic) else _ExactKey(part)) for part in key.key]
-        return pack_input(_tag_objects(key.key))
-    if find_name(type(key)):
-        return pack_input(key)
-    if isinstance(key, tuple):
-        return [*map(_pack_key, key)]
-    return pack_input(key) if isinstance(key, frozenset) or has_infinity(key) else key_to_json(key)
 
 
 def _unpack_key(key: Any) -> Any:
@@ -104,37 +78,95 @@ def is_json_data(value: object) -> bool:
     return True
 
 
-def _becomes_list(value: object) -> bool:
-    """Return whether a value is an array that no array's file holds, such as one of text."""
-    return isinstance(value, np.ndarray) and (value.dtype.kind not in "biuf" or hasattr(value, "mask"))
+def stays_array(value: Any) -> bool:
+    """Return whether a value is an array of numbers or a tensor, either of which goes to an array's file."""
+    if isinstance(value, np.ndarray):
+        return type(value) is np.ndarray and has_portable_type(value)
+    return is_array(value)
 
 
-def pack_input(value: Any) -> Any:
-    """Return an input whose tuples, keys, sets, graphs and numbers survive JSON. Packing it again changes
-    nothing. Other keys become text, and arrays of other things than numbers lists.
+def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
+    """Return an input that survives JSON, apart from its arrays of numbers and any part that cannot travel.
+
+    Args:
+        may_be_packed: whether parts of it may have been packed before, which then stay as they are.
+            Otherwise a dict that looks like such a part is data.
     """
-    if find_name(type(value)):
-        value = _tag_objects(value)
-    if isinstance(value, (float, np.floating)):
-        return {_INFINITY_TAG: str(value)} if math.isinf(value) else value
-    if type(value) is int:
-        return value if abs(value) < _JSON_INTEGER_LIMIT else {_INTEGER_TAG: hex(value)}
-    if isinstance(value, list | tuple):
-        items = [*value] if are_plain_scalars(value) else [*map(pack_input, value)]
-        return {TUPLE_TAG: items} if isinstance(value, tuple) else items
-    if isinstance(value, Mapping):
-        items = [*map(pack_input, value.values())]
-        if all(isinstance(key, str) and not find_name(type(key)) for key in value):
-            return dict(zip(value, items, strict=True))
-        names = name_keys(value)
-        return {**dict(zip(names, items, strict=True)), KEYS_TAG: _pair_keys(names, value)}
-    if isinstance(value, set | frozenset):
-        return {name_set_type(value): sort_members([*map(pack_input, value)])}
-    if hasattr(type(value), "is_multigraph"):
-        edges = value.edges(keys=True, data=True) if value.is_multigraph() else value.edges(data=True)
-        kind = f"{'Multi' if value.is_multigraph() else ''}{'Di' if value.is_directed() else ''}Graph"
-        return {_GRAPH_TAG: pack_input([kind, value.graph, [*value.nodes(data=True)], [*edges]])}
-    return pack_input(value.tolist()) if _becomes_list(value) else value
+    return _InputPacker(may_be_packed=may_be_packed, leaves_unsupported=True).pack(value)
+
+
+def find_refusal(value: object) -> UnsupportedValue | None:
+    """Return why ``pack_input`` has left a value as it is, or None if it is no such value."""
+    try:
+        _InputPacker().pack(value)
+    except UnsupportedValue as error:
+        return locate_refusal(error, value)
+    return None
+
+
+@dataclass(frozen=True)
+class _InputPacker:
+    """The settings of ``pack_input``. An array of at most ``inline_bytes`` is packed too."""
+
+    door: Door = "input"
+    may_be_packed: bool = False
+    leaves_unsupported: bool = False
+    inline_bytes: float = -1
+
+    def pack(self, value: Any) -> Any:
+        kind = type(value)
+        if kind is float:
+            return value if math.isfinite(value) else {_INFINITY_TAG: str(value)}
+        if kind is int:
+            return value if abs(value) < _JSON_INTEGER_LIMIT else {_INTEGER_TAG: hex(value)}
+        if kind in _SCALAR_TYPES:
+            return value
+        if kind is list or kind is tuple:
+            items = [*value] if are_plain_scalars(value) else [*map(self.pack, value)]
+            return {TUPLE_TAG: items} if kind is tuple else items
+        if kind is dict and (self.may_be_packed or _RESERVED_KEYS.isdisjoint(value)):
+            return self._pack_dict(value)
+        if kind is set or kind is frozenset:
+            return {f"vicinal:{kind.__name__}": [*map(self.pack, sort_members(value))]}
+        if isinstance(value, np.generic) and has_portable_type(value):
+            return self.pack(value.item())
+        if stays_array(value) and not (kind is np.ndarray and value.nbytes <= self.inline_bytes):
+            return value
+        return self._pack_object(value)
+
+    def pack_key(self, key: Any) -> Any:
+        """Do as ``pack``, but with a list for a tuple, since no key is a list."""
+        return [*map(self.pack_key, key)] if type(key) is tuple else self.pack(key)
+
+    def _pack_dict(self, table: dict[Any, Any]) -> Any:
+        if self.leaves_unsupported and isinstance(table.get(ARRAY_KEY), str | os.PathLike):
+            return {**table}  # it names an array's file
+        items = [*map(self.pack, table.values())]
+        if all(type(key) is str for key in table):
+            return dict(zip(table, items, strict=True))
+        names = name_keys(table)
+        pairs = [[name, self.pack_key(key)] for name, key in zip(names, table, strict=True)]
+        return {**dict(zip(names, items, strict=True)), KEYS_TAG: pairs}
+
+    def _pack_object(self, value: Any) -> Any:
+        if self.door == "input" and not find_name(type(value)):
+            name_own_classes([type(value)])  # no agent has defined it, wherever it is
+        try:
+            return encode_parts(value, self.door, self._pack_parts)
+        except UnsupportedValue:
+            if self.leaves_unsupported:
+                return value
+            raise
+
+    def _pack_parts(self, name: str | None, *parts: Any) -> Any:
+        if name is None:
+            return self.pack(parts[0])
+        is_shown_otherwise = name in KNOWN_TYPES and KNOWN_TYPES[name].show is not None
+        inline_bytes = max(self.inline_bytes, _MAX_INLINE_BYTES if is_shown_otherwise else -1)
+        return {OBJECT_TAG: [name, *map(_InputPacker(self.door, inline_bytes=inline_bytes).pack, parts)]}
+
+
+_RESULT_PACKER = _InputPacker("result", inline_bytes=math.inf)
 
 
 def are_plain_scalars(items: Any) -> bool:
@@ -146,33 +178,15 @@ def are_plain_scalars(items: Any) -> bool:
         return False
 
 
-def _pair_keys(names: list[str], keys: Mapping[Any, Any]) -> list[list[Any]]:
-    pairs = [
-        [name, key if type(key) is int else _pack_key(key)] for name, key in zip(names, keys, strict=True)
-    ]
-    return (
-        pairs if is_json_data(pairs) else [[name, key if is_json_data(key) else name] for name, key in pairs]
-    )
-
-
-def _build_graph(parts: list[Any]) -> Any:
-    import networkx as nx
-
-    kind, attributes, nodes, edges = parts
-    graph = {x.__name__: x for x in (nx.Graph, nx.DiGraph, nx.MultiGraph, nx.MultiDiGraph)}[kind]()
-    graph.graph.update(attributes)
-    graph.update(nodes=nodes, edges=edges)
-    return graph
-
-
 BUILDERS: dict[str, Callable[[Any], Any]] = {
     TUPLE_TAG: tuple,
     _INFINITY_TAG: float,
     _INTEGER_TAG: lambda digits: int(digits, 16),
-    _GRAPH_TAG: _build_graph,
+    _GRAPH_TAG: build_graph,
     OBJECT_TAG: lambda parts: rebuild(*parts),
     **SET_TYPES,
 }
+_RESERVED_KEYS = frozenset({*BUILDERS, KEYS_TAG, "vicinal:none"})  # the last is None on a command line
 
 
 def find_tag(table: Mapping[str, Any]) -> str | None:
@@ -183,8 +197,37 @@ def find_tag(table: Mapping[str, Any]) -> str | None:
 
 
 def open_tuple(value: Any) -> Any:
-    """Return the list inside a packed tuple, and any other value as it is."""
-    return value.get(TUPLE_TAG, value) if isinstance(value, dict) else value
+    """Return the list or dict inside a packed tuple, collection or instance, and any other value as it is."""
+    match value:
+        case {"vicinal:object": [str(name), list() | dict() as content, *_]} if _has_entries(name):
+            return open_tuple(content)
+        case {"vicinal:tuple": items}:
+            return items
+    return value
+
+
+def _has_entries(name: str) -> bool:
+    """Return whether the content of a class or a known type consists of the value's own entries."""
+    return name not in KNOWN_TYPES or (name.startswith("collections.") and not KNOWN_TYPES[name].show)
+
+
+def list_entries(value: Any) -> Any:
+    """Do as ``open_tuple``, and also return a packed range, Series or array of text as a list."""
+    match value:
+        case {"vicinal:object": [str(name), *_]} if name in KNOWN_TYPES and KNOWN_TYPES[name].show:
+            return pack_input(show_plain(unpack_input(value)))
+    return open_tuple(value)
+
+
+def list_packed_names(packed: object) -> Iterator[str]:
+    """Yield the name of each class and known type in packed inputs."""
+    if isinstance(packed, Mapping):
+        if OBJECT_TAG in packed:
+            yield packed[OBJECT_TAG][0]
+        packed = list(packed.values())
+    if isinstance(packed, list | tuple) and not are_plain_scalars(packed):
+        for part in packed:
+            yield from list_packed_names(part)
 
 
 def strip_tags(value: Any) -> Any:
@@ -200,7 +243,23 @@ def strip_tags(value: Any) -> Any:
         }
     if tag == _INFINITY_TAG:
         return unpack_input(value)
+    if tag == OBJECT_TAG:
+        return _show_object(value)
     return str(unpack_input(value)) if tag == _GRAPH_TAG else strip_tags(value[tag])
+
+
+def _show_object(packed: dict[str, Any]) -> Any:
+    name, content, *details = packed[OBJECT_TAG]
+    if name not in KNOWN_TYPES:
+        equals_content = details and type(details[0]) is str  # as a NamedTuple or an IntEnum does
+        return strip_tags(content if equals_content else [name, content])
+    if KNOWN_TYPES[name].show is None or isinstance(content, str):
+        return strip_tags(content)
+    try:
+        value = unpack_input(packed)
+    except UnreadableInstance:  # its arrays are in files, or its package is missing
+        return name
+    return str(value) if name.startswith("networkx.") else strip_tags(pack_input(show_plain(value)))
 
 
 def add_key(table: dict[str, Any], name: str) -> None:
@@ -209,7 +268,7 @@ def add_key(table: dict[str, Any], name: str) -> None:
     if pairs and name not in table and not any(isinstance(key, str) for _, key in pairs):
         with contextlib.suppress(ValueError, TypeError, SyntaxError):  # it spells none, and stays text
             if isinstance(key := ast.literal_eval(name), int | float | tuple):
-                pairs.append([name, _pack_key(key)])
+                pairs.append([name, _InputPacker().pack_key(key)])
 
 
 def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
@@ -233,110 +292,85 @@ def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
 
 
 def split_result(value: Any, subject: str) -> tuple[Any, Any]:
-    """Do as ``split_types``, or raise a ``ValueError`` that starts with ``subject`` if it is past a limit."""
+    """Do as ``split_types``, but raise a ``ValueError`` that starts with ``subject``, also past a limit."""
     if problem := describe_excess(value):
         raise ValueError(f"{subject} {problem}")
     try:
         return split_types(value)
     except RecursionError:
         raise ValueError(f"{subject} {TOO_DEEP}") from None
+    except TypeError as error:
+        raise ValueError(f"{subject}: {error}") from None
 
 
-def require_reportable(types: Any, value: object, subject: str) -> None:
+def require_reportable(types: Any, subject: str) -> None:
     """Raise ``ValueError`` unless a report can hold these types. A ``Simulation`` needs no report."""
-    if types is None:
-        return
     if problem := describe_excess(types):
         raise ValueError(f"{subject} {problem}")
-    if not is_json_data(types):
-        expected = "keys that are text, numbers, or tuples or frozensets of those"
-        raise ValueError(f"{subject} is {value!r:.200}; expected {expected}")
 
 
-def split_types(value: Any, *, with_arrays: bool = False, with_sets: bool = False) -> tuple[Any, Any]:
-    """Return a result with text for its keys, and its types: [kind, details], or None if JSON loses nothing.
+def split_types(value: Any, *, is_state: bool = False) -> tuple[Any, Any]:
+    """Return a result as plain data, and its types: [kind, details], or None if JSON loses nothing.
 
-    Sets become lists and dataclasses dicts. Infinity becomes "inf" or "-inf".
+    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf".
 
     Args:
-        with_arrays: whether the arrays will become lists, so that the types must describe them.
-        with_sets: whether the types say which lists were sets.
+        is_state: whether it may hold NaN, and its arrays become lists, so that the types describe them.
+    Raises:
+        TypeError: naming a part that cannot travel, and its place.
     """
-    if isinstance(value, (float, np.floating)):
-        return (str(value), ["infinity", None]) if math.isinf(value) else (value, None)
-    if type(value) in _SCALAR_TYPES:
-        is_huge = type(value) is int and value.bit_length() > _MAX_FLOAT_BITS
-        return (hex(value), ["integer", None]) if is_huge else (value, None)
-    if find_name(type(value)):
-        value = _tag_objects(value)
-    if type(value) is dict and OBJECT_TAG in value:
-        return _split_instance(*value[OBJECT_TAG], with_arrays=with_arrays)
-    if isinstance(value, np.ndarray):
-        return _split_array(value, with_arrays)
-    value = _open_series_or_dataclass(value)
-    if isinstance(value, Mapping):
-        return _split_mapping(value, with_arrays, with_sets)
-    kind = "tuple" if isinstance(value, tuple) else "list"
-    if isinstance(value, set | frozenset):
-        if with_sets:
-            kind = "set" if isinstance(value, set) else "frozenset"
-        value = _sort_returned_set(value)
-    if not isinstance(value, list | tuple | deque):
-        return value, None
-    parts = [split_types(item, with_arrays=with_arrays, with_sets=with_sets) for item in value]
-    return _join_items(kind, parts)
-
-
-def _open_series_or_dataclass(value: Any) -> Any:
-    """Return a Series with infinity as a list, a dataclass as a dict, and anything else as it is."""
-    if hasattr(value, "iloc") and value.ndim == 1 and has_infinity(value.to_numpy()):
-        value = value.tolist()
-    if is_dataclass(value):
-        value = {field.name: getattr(value, field.name) for field in fields(value)}
-    return value
-
-
-def _join_items(kind: str, parts: list[tuple[Any, Any]]) -> tuple[Any, Any]:
-    """Return a sequence and its types, given each item and its types."""
-    details = [types for _, types in parts] if any(types for _, types in parts) else None
-    return [plain for plain, _ in parts], [kind, details] if details or kind != "list" else None
-
-
-def _split_instance(name: str, content: Any, *, with_arrays: bool) -> tuple[Any, Any]:
-    # Which fields of a model are unset belongs to its types, since no table or comparison should see it.
-    model = content.pop(MODEL_KEY, None) if type(content) is dict else None
-    plain, types = split_types(content, with_arrays=with_arrays)
-    return plain, ["object", [name, types, key_to_json(model)]]
-
-
-def _sort_returned_set(members: Collection[Any]) -> list[Any]:
-    """Do as ``sort_members``, but compare inner sets as sorted lists. ``<`` would only test for inclusion."""
     try:
-        return sorted(members, key=_sort_inner_sets)
-    except TypeError:
-        return sorted(members, key=lambda member: repr(_sort_inner_sets(member)))
+        return _split(value, is_state)
+    except UnsupportedValue as error:
+        raise TypeError(str(locate_refusal(error, value))) from None
 
 
-def _sort_inner_sets(member: Any) -> Any:
-    if isinstance(member, frozenset):
-        return sort_members([*map(_sort_inner_sets, member)])
-    return tuple(map(_sort_inner_sets, member)) if type(member) is tuple else member
+def _split(value: Any, is_state: bool) -> tuple[Any, Any]:
+    kind = type(value)
+    if kind is float:
+        is_text = math.isinf(value) or (is_state and math.isnan(value))
+        return (str(value), ["infinity", None]) if is_text else (value, None)
+    if kind in _SCALAR_TYPES:
+        is_huge = kind is int and value.bit_length() > _MAX_FLOAT_BITS
+        return (hex(value), ["integer", None]) if is_huge else (value, None)
+    if kind is dict:
+        return _split_dict(value, is_state)
+    if kind in (list, tuple, set, frozenset):
+        parts = [_split(x, is_state) for x in (value if kind in (list, tuple) else sort_members(value))]
+        details = [types for _, types in parts] if any(types for _, types in parts) else None
+        return [x for x, _ in parts], [kind.__name__, details] if details or kind is not list else None
+    if isinstance(value, np.generic) and has_portable_type(value):
+        return _split(value.item(), is_state)
+    if stays_array(value):
+        return _split_array(value, is_state) if kind is np.ndarray else (value, None)
+    if (name := name_known_type(kind)) is not None and KNOWN_TYPES[name].show is not None:
+        if problem := describe_excess(value):
+            raise UnsupportedValue(value, f"it {problem}")
+        packed = _RESULT_PACKER.pack(value)
+        plain, types = _split(show_plain(value), is_state)
+        return plain, ["packed", [packed, holds_infinity(types)]]
+    return encode_parts(value, "result", partial(_split_parts, is_state))
 
 
-def _split_array(array: Any, with_arrays: bool) -> tuple[Any, Any]:
+def _split_parts(is_state: bool, name: str | None, content: Any, *details: Any) -> tuple[Any, Any]:
+    plain, types = _split(content, is_state)
+    if name is None:
+        return plain, types
+    return plain, ["instance", [name, types, *map(_RESULT_PACKER.pack, details)]]
+
+
+def _split_array(array: Any, is_state: bool) -> tuple[Any, Any]:
     layout = [array.dtype.str, [*array.shape]]
-    if has_infinity(array):
-        return split_types(array.tolist())[0], ["infinite array", layout]
-    if with_arrays:
-        return array, ["array", layout]
-    return split_types(array.tolist()) if _becomes_list(array) else (array, None)
+    if array.dtype.kind == "f" and not np.isfinite(array).all() and (is_state or np.isinf(array).any()):
+        return _split(array.tolist(), is_state)[0], ["infinite array", layout]
+    return (array.tolist(), ["array", layout]) if is_state else (array, None)
 
 
-def _split_mapping(value: Mapping[Any, Any], with_arrays: bool, with_sets: bool) -> tuple[Any, Any]:
+def _split_dict(table: dict[Any, Any], is_state: bool) -> tuple[Any, Any]:
     plain, details = {}, []
-    for name, (key, item) in zip(name_keys(value), value.items(), strict=True):
-        plain[name], types = split_types(item, with_arrays=with_arrays, with_sets=with_sets)
-        details.append([name, key if type(key) in (int, str) else _pack_key(key), types])
+    for name, (key, item) in zip(name_keys(table), table.items(), strict=True):
+        plain[name], types = _split(item, is_state)
+        details.append([name, key if type(key) is str else _RESULT_PACKER.pack_key(key), types])
     loses_nothing = all(name == key and types is None for name, key, types in details)
     return plain, None if loses_nothing else ["dict", details]
 
@@ -344,8 +378,10 @@ def _split_mapping(value: Mapping[Any, Any], with_arrays: bool, with_sets: bool)
 def holds_infinity(types: Any) -> bool:
     """Return whether the result with these types holds infinity."""
     kind, details = types or (None, ())
-    if kind == "object":
+    if kind in ("instance", "object"):
         return holds_infinity(types[1][1])
+    if kind == "packed":
+        return bool(types[1][1])
     if kind == "dict":
         return any(holds_infinity(inner) for _, _, inner in details if inner)
     if kind in ("list", "tuple", "set", "frozenset"):
@@ -364,10 +400,15 @@ def restore_types(plain: Any, types: Any) -> Any:
         dtype, shape = details
         return np.array(plain, dtype).reshape(shape)
     try:
-        if kind == "object":
+        if kind == "packed":
+            return unpack_input(details[0])
+        if kind == "instance":
+            name, inner, *packed = details
+            return rebuild(name, restore_types(plain, inner), *map(unpack_input, packed))
+        if kind == "object":  # up to version 0.21
             name, inner, model = details
             content = restore_types(plain, inner)
-            return rebuild(name, {**content, MODEL_KEY: model} if model else content)
+            return rebuild(name, {**content, MODEL_KEY: key_from_json(model)} if model else content)
         if kind == "dict":
             return {_unpack_key(key): restore_types(plain[name], inner) for name, key, inner in details}
     except UnreadableInstance:  # a stored run opens also if its classes are gone or have changed

@@ -18,7 +18,7 @@ from vicinal.broker._body_size import (
     measure_integer,
     measure_vector,
 )
-from vicinal.node._user_code.nodes import pack_keys, unpack_keys
+from vicinal.node._user_code.packing import pack, unpack
 
 WIRE = codec.FunctionFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)
@@ -66,7 +66,7 @@ def test_sizes_are_right_on_both_sides_of_each_change_of_header():
 @given(PARTS | contain(PARTS | contain(PARTS)))
 def test_an_ordinary_body_has_the_size_and_the_types_that_the_codec_gives(body):
     arriving, size, opener = inspect_body(body)
-    decoded = unpack_keys(codec.unpack(codec.encode_body(pack_keys(body), WIRE), typed_arrays=True))
+    decoded = unpack(codec.unpack(codec.encode_body(pack(body, "message"), WIRE), typed_arrays=True))
     assert size == measure(body)
     # The codec's arrays are read-only until a receiver copies them.
     expected = describe(copy.deepcopy(decoded))

@@ -1,10 +1,8 @@
 """Test that the report of a failure shows the bug, and that its replay line runs."""
 
 import asyncio
-import dataclasses
 import enum
 import re
-import uuid
 
 import networkx as nx
 import numpy as np
@@ -121,13 +119,8 @@ async def gather_sends(node):
     await asyncio.gather(*(node.send(peer, "hello") for peer in node.neighbours))
 
 
-@dataclasses.dataclass
-class Order:
-    id: uuid.UUID
-
-
-async def send_uuid(node):
-    node.broadcast(Order(uuid.UUID(int=1)))
+async def send_keys(node):
+    node.broadcast(node.state.keys())
 
 
 @pytest.mark.parametrize(
@@ -135,7 +128,7 @@ async def send_uuid(node):
     [
         (await_send, "without `await`"),
         (gather_sends, "without `await`"),
-        (send_uuid, "@vicinal.message"),
+        (send_keys, "convert it with list(...)"),
     ],
 )
 def test_a_usual_mistake_gets_its_remedy(agent, remedy):

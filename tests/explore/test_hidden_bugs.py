@@ -432,8 +432,8 @@ def test_a_missing_or_unknown_field_is_still_refused(monkeypatch, head, fields):
         read_after_upgrade(monkeypatch, head, FIELDS, fields)
 
 
-def test_a_named_tuple_is_read_by_position(monkeypatch):
-    assert read_after_upgrade(monkeypatch, TUPLE, FIELDS, "round: int; term: int") == "Vote(round=3, term=9)"
+def test_a_named_tuple_is_read_by_name(monkeypatch):
+    assert read_after_upgrade(monkeypatch, TUPLE, FIELDS, "round: int; term: int") == "Vote(round=9, term=3)"
 
 
 def test_a_thread_is_replaced_by_a_sleep_of_random_length():

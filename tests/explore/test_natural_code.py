@@ -114,7 +114,9 @@ def test_a_scenario_waits_for_the_start_and_keeps_a_set(tmp_path, virtual):
     assert (eventually["checked"], eventually["flaw"]) == (True, None)
 
 
-@pytest.mark.parametrize(("value", "lost"), [({1: (2,)}, ""), ([Service()], "Service")])
+@pytest.mark.parametrize(
+    ("value", "lost"), [({1: (2,)}, ""), ([Service()], ""), ([uuid.SafeUUID.safe], "SafeUUID")]
+)
 def test_the_conversion_is_blamed_only_for_what_it_has_changed(value, lost):
     async def agent(node):
         return value

@@ -25,7 +25,7 @@ def test_a_node_has_exactly_the_documented_members():
     members = "id neighbours in_neighbours private rules send broadcast receive parse time random store state"
     members += " record operation in_edges out_edges attributes"
     members += " call reply neighbors"
-    assert Simulation(PAIR, agent).run().results["a"] == sorted(members.split())
+    assert Simulation(PAIR, agent).run().results["a"] == set(members.split())
 
 
 @pytest.mark.extended("starts another program")
@@ -96,8 +96,8 @@ class Vote:
     [
         (np.int64(1), np.int64(1), 1),
         (np.arange(2), np.arange(2), np.arange(2)),
-        ({2, 1}, {1, 2}, [1, 2]),
-        ({"at": [Point(x=1)]}, {"at": [{"x": 1}]}, {"at": [{"x": 1}]}),
+        ({2, 1}, {1, 2}, {1, 2}),
+        ({"at": [Point(x=1)]}, {"at": [Point(x=1)]}, {"at": [Point(x=1)]}),
     ],
 )
 def test_messages_and_the_store_convert_alike_and_so_do_results_and_states(value, arrives, ends_as):
@@ -110,12 +110,7 @@ def test_messages_and_the_store_convert_alike_and_so_do_results_and_states(value
         return value
 
     end = Simulation(PAIR, agent).run()
-    assert repr(end.results["a"]) == repr(ends_as)
-    state = end.states["a"]["value"]  # unlike a result, it keeps its sets
-    if isinstance(value, Vote):
-        assert state == {**ends_as, "voters": value.voters}
-    else:
-        assert repr(state) == repr(value if isinstance(value, set) else ends_as)
+    assert repr(end.results["a"]) == repr(end.states["a"]["value"]) == repr(ends_as)
 
 
 def test_each_message_goes_to_one_reader_and_cancellation_loses_none():
@@ -137,11 +132,11 @@ def test_each_message_goes_to_one_reader_and_cancellation_loses_none():
     assert sorted(Simulation(PAIR, agent, duration=0.1).run().states["a"]["got"]) == list(range(20))
 
 
-def test_undeclared_classes_in_results_end_as_plain_data():
+def test_own_classes_in_results_need_no_declaration():
     async def agent(node):
         return Vote(Role.LEADER)
 
-    assert Simulation(PAIR, agent).run().results["a"] == {"term": "leader", "voters": ["a", "b"]}
+    assert Simulation(PAIR, agent).run().results["a"] == Vote(Role.LEADER)
 
 
 def test_the_store_returns_copies_and_frees_deleted_space():
@@ -167,9 +162,9 @@ def test_the_store_returns_copies_and_frees_deleted_space():
         ),
         (lambda node: node.send("b", [math.nan]), "ValueError", "not finite"),
         (lambda node: node.send("b", bytes(1 << 20)), "ValueError", "exceeds the limit of 1048576"),
-        (lambda node: node.broadcast({1j}), "TypeError", "cannot encode complex"),
+        (lambda node: node.broadcast({print}), "TypeError", "got a value of type builtin"),
         (lambda node: node.store.update(x=math.nan), "ValueError", "store['x']: a number is not finite"),
-        (lambda node: node.store.update(x={1j}), "TypeError", "store['x']: cannot encode complex"),
+        (lambda node: node.store.update(x={print}), "TypeError", "store['x']: got a value of type builtin"),
         (lambda node: node.store.update(x=np.float32("nan")), "ValueError", "not finite"),
         (
             lambda node: node.store.update(x=bytes(600_000), y=bytes(600_000)),
@@ -197,13 +192,15 @@ def test_a_mistake_names_the_agent_and_the_line(mistake, check, text):
     assert f"{__file__}, line {mistake.__code__.co_firstlineno})" in caught.value.reason
 
 
-@pytest.mark.parametrize("value", [b"bytes", object()])
+@pytest.mark.parametrize("value", [np.longdouble(1), object()], ids=type)
 @pytest.mark.parametrize("what", ["node.state", "the return value"])
-def test_a_result_or_state_that_is_not_json_is_reported(value, what):
+def test_a_result_or_state_that_cannot_travel_is_reported(value, what):
     async def agent(node):
         return node.state.update(x=value) if what == "node.state" else value
 
-    with pytest.raises(vicinal.RunFailed, match=rf"agent [ab].*{what} is .*expected finite JSON data"):
+    with pytest.raises(
+        vicinal.RunFailed, match=rf"agent [ab].*{what}: got a value of type {type(value).__name__}"
+    ):
         vicinal.run(PAIR, agent, virtual=True, out=False)
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import functools
-from collections import deque
+from collections import UserList, deque
 from types import MappingProxyType, SimpleNamespace
 
 import numpy as np
@@ -14,7 +14,7 @@ from vicinal.broker import codec
 from vicinal.node._async import port as port_module
 from vicinal.node._async.port import Port, describe_flood
 from vicinal.node._async.store import MAX_STORE_BYTES
-from vicinal.node._user_code.nodes import unpack_keys
+from vicinal.node._user_code.packing import unpack
 
 
 async def agent(node):
@@ -95,16 +95,15 @@ class Model(dict):
 @pytest.mark.parametrize(
     ("value", "arrives"),
     [
-        (deque([1, 2]), [1, 2]),
+        (UserList([1, 2]), [1, 2]),
         (MappingProxyType({"x": 1}), {"x": 1}),
-        (np.array([{2, 1}]), [{1, 2}]),
         (Model(), "dumped"),
     ],
 )
 def test_other_containers_arrive_as_plain_data(value, arrives):
     node, _, sent = create_node()
     node.send("b", value)
-    assert unpack_keys(sent[0].body) == arrives
+    assert unpack(sent[0].body) == arrives
 
 
 @pytest.mark.parametrize(

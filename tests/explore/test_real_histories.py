@@ -96,7 +96,7 @@ def test_a_model_gets_lists_and_tuples_as_in_a_simulation(tmp_path):
     assert (operation.args, operation.result) == ((value,), value)
 
 
-@pytest.mark.parametrize("value", [{1}, {frozenset(): 2}])
+@pytest.mark.parametrize("value", [object(), {print: 2}], ids=type)
 def test_a_value_that_would_change_in_the_file_is_refused(tmp_path, value):
     with pytest.raises(TypeError, match="the arguments of the operation 'write' cannot be saved"):
         open_log(tmp_path).record_call("a", "write", (value,))

@@ -71,7 +71,7 @@ def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
     [
         ({"agent": 3}, "expected a function"),
         ({"private": {**DATA, "stranger": [1.0]}}, "stranger: no such agent"),
-        ({"private": {**DATA, (0, 0): [np.nan]}}, "numbers other than NaN"),
+        ({"private": {**DATA, (0, 0): [object()]}}, "a value of type object"),
         ({"private": [1.0] * 6}, "a dict from each node"),
     ],
 )

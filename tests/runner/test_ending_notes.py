@@ -185,11 +185,11 @@ def test_only_suspect_infinity_gets_a_notice(sent, returned, diverges):
     assert name_notices(result) == (["divergence"] if diverges else [])
 
 
-def test_a_returned_set_of_sets_is_sorted():
+def test_a_returned_set_of_sets_is_sorted_in_json():
     def list_edges(config):
         yield Say()
         edges = set(map(frozenset, nx.cycle_graph(6).edges))
         return edges, {(1, edge) for edge in edges}
 
     edges = sorted(map(sorted, nx.cycle_graph(6).edges))
-    assert run(PAIR, list_edges).values[0] == (edges, [(1, edge) for edge in edges])
+    assert run(PAIR, list_edges).numbers["values"]["0"] == [edges, [[1, edge] for edge in edges]]

@@ -1,10 +1,13 @@
-"""Lists, tuples and sets arrive as they were sent, and an undeclared class is refused."""
+"""Lists, tuples and sets arrive as they were sent, and so do own classes, without their hidden fields."""
 
 import enum
-from collections import deque
-from dataclasses import asdict, dataclass
+import subprocess
+import sys
+import uuid
+from collections import UserList, deque
+from dataclasses import dataclass
+from pathlib import Path
 
-import numpy as np
 import pydantic
 import pytest
 
@@ -170,7 +173,7 @@ def test_parse_gets_the_lists_and_sets_of_a_declared_class():
 
 
 def test_lists_beside_a_converted_value_are_kept():
-    assert pass_on((deque([(1,)]), [2], {3}, np.array(["a"]))) == ([(1,)], [2], {3}, ["a"])
+    assert repr(pass_on((UserList([(1,)]), [2], {3}))) == "([(1,)], [2], {3})"
 
 
 @dataclass(frozen=True)
@@ -188,28 +191,21 @@ class Bid(pydantic.BaseModel):
     true_value: float = pydantic.Field(default=0.0, exclude=True)
 
 
-UNDECLARED = [Grant("a"), [Grant("a")], {Grant("a")}, {Grant("a"): 1}, Role.LEADER, {"role": (Role.LEADER,)}]
-REFUSAL = "the class (Grant|Role) is not declared; put @vicinal.message above"
+OWN = [Grant("a"), [Grant("a")], {Grant("a")}, {Grant("a"): 1}, Role.LEADER, {"role": (Role.LEADER,)}]
 
 
-@pytest.mark.parametrize("body", UNDECLARED, ids=repr)
-def test_undeclared_class_is_neither_sent_nor_stored(body):
-    def say(config):
-        yield vicinal.Say(body)
-
-    async def store(node):
-        node.store["x"] = body
-
-    with pytest.raises(vicinal.VicinalError, match=REFUSAL):
-        vicinal.run(EDGE, say, lockstep=True)
-    with pytest.raises(vicinal.Failure, match=REFUSAL):
-        pass_on(body)
-    with pytest.raises(vicinal.Failure, match=REFUSAL):
-        vicinal.Simulation(EDGE, store).run()
+@pytest.mark.parametrize("body", OWN, ids=repr)
+def test_own_class_needs_no_declaration(body):
+    assert pass_on(body) == body
 
 
-def test_plain_data_that_the_refusal_advises_is_sent():
-    assert pass_on([asdict(Grant("a")), Role.LEADER.value]) == [{"lock": "a"}, 1]
+@pytest.mark.extended("a process of its own")
+def test_class_of_a_package_is_refused_until_it_is_declared():
+    with pytest.raises(vicinal.Failure, match=r"type SafeUUID at \[1\].*vicinal\.message\(SafeUUID\)"):
+        pass_on([0, uuid.SafeUUID.safe])
+    program = "import uuid, vicinal; from tests.runner.test_kept_types import pass_on; "
+    program += "vicinal.message(uuid.SafeUUID); assert pass_on(uuid.SafeUUID.safe) is uuid.SafeUUID.safe"
+    subprocess.run([sys.executable, "-c", program], cwd=Path(__file__).parents[2], check=True)
 
 
 def test_enum_that_equals_its_value_is_sent():
@@ -217,12 +213,10 @@ def test_enum_that_equals_its_value_is_sent():
 
 
 @pytest.mark.parametrize("wrap", [lambda x: x, lambda x: deque([x])], ids=["alone", "in a deque"])
-def test_model_with_an_excluded_field_is_not_sent(wrap):
+def test_model_is_sent_without_its_excluded_field(wrap):
     def say(config):
-        yield vicinal.Say(wrap(Bid(price=1, true_value=7)))
+        heard = yield vicinal.Say(wrap(Bid(price=1, true_value=7)))
+        return heard.broadcasts[1 - config.agent] == wrap(Bid(price=1))
 
-    with pytest.raises(vicinal.VicinalError, match="private or excluded true_value"):
-        vicinal.run(EDGE, say, lockstep=True)
-    with pytest.raises(vicinal.Failure, match="private or excluded true_value"):
-        pass_on(wrap(Bid(price=1, true_value=7)))
-    assert pass_on(Bid(price=1, true_value=7).model_dump()) == {"price": 1}
+    assert vicinal.run(EDGE, say, lockstep=True).values == {0: True, 1: True}
+    assert pass_on(wrap(Bid(price=1, true_value=7))) == wrap(Bid(price=1))

@@ -7,6 +7,8 @@ import enum
 import functools
 import json
 import pickle
+from collections import Counter
+from fractions import Fraction
 from math import inf, nan
 from pathlib import Path
 
@@ -80,7 +82,7 @@ def test_ordinary_values_arrive_as_given(mode):
     rules = {"graph": nx.DiGraph([((0, 1), 2, {"weight": inf})])}
     result = run(exchange, mode, private=dict.fromkeys(PATH, ORDINARY), rules=rules)
     table, array, members = result.values[2]
-    assert (table, array.tolist(), array.dtype, members) == (RETURNED, [1, inf], np.float32, [1, 2])
+    assert (table, array.tolist(), array.dtype, members) == (RETURNED, [1, inf], np.float32, {1, 2})
     json.dumps(result.as_dict(), allow_nan=False)
 
 
@@ -94,7 +96,7 @@ async def store_and_send(node):
 
 def test_async_agents_store_and_send_infinity_and_large_integers():
     results = Simulation(PATH, store_and_send).run().results
-    assert results == dict.fromkeys(PATH, (inf, 2**160, [1, 2]))
+    assert results == dict.fromkeys(PATH, (inf, 2**160, {1, 2}))
 
 
 GROWTH = {"square": lambda x: x * x, "exp": np.exp, "divide": lambda x: np.float64(x) / 0}
@@ -194,19 +196,20 @@ def test_a_sweep_shows_its_values_without_tags():
     assert list(frame["mechanism.rules.x"]) == [(1, 2), [1, 2], "[1.0, 1.0]", {3: inf}]
 
 
-def test_dates_arrays_of_text_and_masked_arrays_become_plain_data():
+def test_dates_arrays_of_text_and_masked_arrays_are_kept():
     private = {
         0: {datetime.date(2030, 1, 2): 1, 3: 4},
         1: np.array(["cat"]),
         2: np.ma.array([1, 2], mask=[0, 1]),
     }
-    assert run(own_input, private=private).values == {0: {"2030-01-02": 1, 3: 4}, 1: ["cat"], 2: [1, None]}
+    assert repr(dict(run(own_input, private=private).values)) == repr(private)
+    assert run(own_input, private={"choice": range(4, 5)}).values[0] == 4
     assert run(own_input, private={"integers": (4, 4)}).values[0] == 4
 
 
 def test_an_error_names_the_users_own_place_and_value():
-    with pytest.raises(ScenarioError, match=r"mechanism\.rules\.x\.3\[1\]: got nan"):
-        run(send_rule, rules={"x": {3: (inf, nan)}})
+    with pytest.raises(ScenarioError, match=r"mechanism\.rules\.x\.3\[1\]: got a value of type object"):
+        run(send_rule, rules={"x": {3: (inf, object())}})
 
 
 def build_excess(kind):
@@ -254,8 +257,7 @@ def test_private_takes_a_series_or_a_frame_by_node():
     assert list(result.to_frame()["value"]) == [1.5, 2.5, inf]
     assert run(own_input, private=frame["units"], expected=lambda inputs: frame["units"]).passed
     assert not run(own_input, private=frame["units"], expected=frame["units"].to_numpy()).passed
-    with pytest.raises(Exception, match="to_dict"):
-        run(read_label, private={i: frame.loc[i] for i in PATH})
+    assert run(read_label, private={i: frame.loc[i] for i in PATH}).values == {0: 1.5, 1: 2.5, 2: inf}
 
 
 def gather(config):
@@ -272,6 +274,7 @@ def test_only_an_agent_that_reads_its_input_needs_one(mode):
 
 TABLE = {0: 0.5, 1: inf, 2: 3}
 EDGES = {frozenset({8, 1}), frozenset({1, 2})}
+NOON = datetime.datetime(2030, 1, 2, 12)
 # What the three agents return, a right answer and a wrong one.
 ANSWERS = {
     "text": (["north"] * 3, "north", "south"),
@@ -284,6 +287,15 @@ ANSWERS = {
     "common table": ([TABLE] * 3, TABLE | {0: 0.5 + 1e-12}, TABLE | {0: 0.6}),
     "tables": ([TABLE] * 3, dict.fromkeys(PATH, TABLE), {i: {0: 0.5, 1: inf} for i in PATH}),
     "exact integers": ([{"n": 10**12}] * 3, {"n": 10**12}, {"n": 10**12 + 1}),
+    "fraction": ([Fraction(1, 3)] * 3, Fraction(1, 3), Fraction(1, 4)),
+    "complex": ([1 + 2j] * 3, 1 + 2j + 1e-12, 1 - 2j),
+    "date": ([NOON] * 3, NOON, NOON.replace(minute=1)),
+    "duration": ([datetime.timedelta(1)] * 3, datetime.timedelta(hours=24), datetime.timedelta(1, 0, 1)),
+    "bytes": ([b"a"] * 3, b"a", b"b"),
+    "counter": ([Counter("aab")] * 3, Counter("aba"), Counter("abb")),
+    "members": ([{Colour.RED}] * 3, {Colour.RED}, {"blue"}),
+    "instance": ([Offer("red", {0.5})] * 3, Offer("red", {0.5 + 1e-12}), Offer("red", {0.6})),
+    "graph": ([nx.path_graph(2)] * 3, nx.Graph([(1, 0)]), nx.empty_graph(2)),
     "large integer": ([2**160] * 3, 2**160, 2**160 + 1),
 }
 
@@ -329,17 +341,17 @@ def test_an_unreachable_agent_leaves_the_error_curve_of_the_others():
 
 def return_odd_key(config):
     yield Say()
-    return {Colour.RED: 1}
+    return {Colour.RED: 1, object(): 2}
 
 
 async def return_odd_key_async(node):
-    return {Colour.RED: 1}
+    return {Colour.RED: 1, object(): 2}
 
 
 def test_a_key_that_no_result_holds_is_named_with_its_agent():
-    with pytest.raises(Exception, match=r"agent 0.*Colour\.RED"):
+    with pytest.raises(Exception, match=r"agent [012].*type object"):
         run(return_odd_key)
-    with pytest.raises(Exception, match=r"agent 0.*Colour\.RED"):
+    with pytest.raises(Exception, match=r"agent [012].*type object"):
         run(return_odd_key_async, VIRTUAL)
 
 

@@ -23,6 +23,8 @@ def format_value(value: object) -> str:
         return repr(float(value))
     if isinstance(value, datetime.date | datetime.time):
         return value.isoformat()
+    if isinstance(value, bytes):
+        raise TypeError("TOML has no bytes")
     # JSON's escapes are those of TOML, which also forbids a bare DEL.
     return json.dumps(value, ensure_ascii=False, default=os.fspath).replace("\x7f", "\\u007f")
 

@@ -4,14 +4,11 @@ from collections.abc import Hashable, Mapping
 from typing import Any
 
 from vicinal._functions.answer_forms import get_labels, without_labels
-from vicinal.interface.errors import ScenarioError, format_got, invalid
-from vicinal.node._user_code.typed_json import find_tag, is_json_data, pack_input
+from vicinal.interface.errors import ScenarioError, invalid
+from vicinal.node._arrays.references import find_parts
+from vicinal.node._user_code.typed_json import PACKED_NAN, find_refusal, find_tag, is_json_data, pack_input
 
 _USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
-_ALLOWED = (
-    "numbers other than NaN, text, arrays, lists, tuples, sets, dicts, graphs "
-    "or classes with @vicinal.message"
-)
 
 
 def index_rows_by_node(private: Any) -> Any:
@@ -40,6 +37,12 @@ def complete_function_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]
         if isinstance(section, dict) and not is_json_data(section.get(key)):
             section[key] = pack_input(section[key])
             _require_storable(section[key], f"{name}.{key}")
+    if any(find_parts(data["mechanism"].get("expected"), _is_packed_nan)):
+        raise invalid("mechanism.expected", "got nan", "numbers other than NaN")
+
+
+def _is_packed_nan(part: object) -> bool:
+    return type(part) is dict and part == PACKED_NAN
 
 
 def _require_storable(value: object, key: str) -> None:
@@ -51,8 +54,10 @@ def _require_storable(value: object, key: str) -> None:
     elif isinstance(value, list):
         for index, item in enumerate(value):
             _require_storable(item, f"{key}[{index}]")
-    got = format_got(value) if isinstance(value, float) else f"got a value of type {type(value).__name__}"
-    if hasattr(value, "iloc"):
-        method = ".to_dict()" if getattr(value, "ndim", 1) == 1 else '.to_dict("list")'
-        raise invalid(key, got, f"a dict or an array; pass its {method} or .to_numpy()")
-    raise invalid(key, got, _ALLOWED)
+    refusal = find_refusal(value)
+    if refusal is None:
+        raise invalid(key, f"got a value of type {type(value).__name__}", "a table")
+    got, _, _ = str(refusal).partition(f"; {refusal.advice}")
+    is_expectation = refusal.advice.startswith("expected ")
+    expected = refusal.advice.removeprefix("expected ") if is_expectation else f"data; {refusal.advice}"
+    raise invalid(key, got, expected)

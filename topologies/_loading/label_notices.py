@@ -52,18 +52,3 @@ def describe_text_keys(data: Mapping[str, object], nodes: Collection[Hashable]) 
                     "look up str(node), or write weights as in edges = [[1, 2, 0.5]] for config.in_edges"
                 )
     return []
-
-
-def describe_series(data: Mapping[str, object], nodes: Collection[Hashable]) -> list[str]:
-    """Return a notice if the labels of a Series are nodes out of position. ``data`` has arguments by name."""
-    known = set(nodes)
-    for argument, value in data.items():
-        for series in walk_data(value) if isinstance(value, dict) else ():  # one by itself is read by label
-            if hasattr(series, "iloc") and series.ndim == 1:
-                labels = series.index.tolist()
-                if known.issuperset(labels) and labels != [*range(len(labels))]:
-                    return _give_notice(
-                        f"{argument}: a Series with the labels {labels!r:.100} reaches your code as a list, "
-                        "which is read by position; pass its to_dict() to look up nodes, or its to_list()"
-                    )
-    return []

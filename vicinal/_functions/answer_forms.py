@@ -4,16 +4,16 @@ import math
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import is_dataclass
-from enum import Enum
 from typing import Any
 
 import numpy as np
 
 from vicinal.interface.errors import ScenarioError
-from vicinal.node._async.plain_values import to_plain_type
-from vicinal.node._user_code.classes import find_name
+from vicinal.node._user_code.classes import can_declare, find_name
 from vicinal.node._user_code.data_limits import describe_excess
-from vicinal.node._user_code.typed_json import are_plain_scalars, name_keys, pack_input, split_types
+from vicinal.node._user_code.instances import KNOWN_TYPES, name_known_type, show_plain
+from vicinal.node._user_code.standard_types import sort_members
+from vicinal.node._user_code.typed_json import are_plain_scalars, name_keys, pack_input, stays_array
 
 # A Series is stored as {LABELS_TAG: its labels as text, "entries": its values}.
 LABELS_TAG = "vicinal:labels"
@@ -45,12 +45,12 @@ def get_labels(answer: object) -> list[str]:
 
 def _pack_part(part: Any) -> Any:
     """Do as ``pack_input``, but without tags for tuples and keys, which the comparison does not need."""
-    if find_name(type(part)):
-        part = split_types(part)[0]
-    elif hasattr(part, "iloc"):
-        part = part.tolist() if part.ndim == 1 else part.to_numpy()
-    elif isinstance(part, Enum | np.generic) or (is_dataclass(part) and not callable(part)):
-        part = to_plain_type(part)
+    if hasattr(part, "iloc") and part.ndim > 1 and stays_array(part.to_numpy()):
+        return part.to_numpy()
+    if isinstance(part, float) and math.isnan(part):  # no answer holds one, so it stays to be refused
+        return part
+    if _is_compared_by_parts(part):
+        return _pack_part(show_plain(part))
     if isinstance(part, Mapping):
         return dict(zip(name_keys(part), map(_pack_part, part.values()), strict=True))
     if isinstance(part, range) and (problem := describe_excess(part)):
@@ -58,6 +58,17 @@ def _pack_part(part: Any) -> Any:
     if isinstance(part, list | tuple | range):
         return [*part] if are_plain_scalars(part) else [*map(_pack_part, part)]
     return pack_input(part)
+
+
+def _is_compared_by_parts(value: Any) -> bool:
+    """Return whether a value stands for the numbers and containers that it shows, and is not yet those."""
+    cls: Any = type(value)
+    if cls in (list, tuple, dict, set, frozenset, range) or isinstance(value, type) or stays_array(value):
+        return False
+    if name_known_type(cls):
+        return not isinstance(show_plain(value), str | bytes | None)
+    is_instance = (can_declare(cls) or is_dataclass(cls)) and not callable(value)
+    return is_instance or isinstance(value, np.generic)
 
 
 def _list_parts(value: Any) -> Any:
@@ -87,6 +98,14 @@ def list_leaves(value: Any) -> Iterator[Any]:
         yield from list_leaves(part)
 
 
+def can_be_expected(leaf: Any) -> bool:
+    """Return whether an agent can return a single value."""
+    cls: Any = type(leaf)
+    if isinstance(leaf, float):
+        return not math.isnan(leaf)
+    return isinstance(leaf, int | str | None) or bool(name_known_type(cls) or find_name(cls))
+
+
 def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[float, str]:
     """Return the largest difference between the finite floats of two values, and describe it.
 
@@ -95,7 +114,7 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
     Raises:
         Mismatch: with such a description, if anything else differs.
     """
-    returned, target = _to_containers(returned), _to_containers(target)
+    returned, target = _to_containers(returned, target), _to_containers(target, returned)
     if (pairs := _pair_parts(returned, target, place)) is not None:
         return max((measure_difference(x, y, f"{place}[{key!r}]") for key, x, y in pairs), default=(0.0, ""))
     if returned == target:
@@ -109,7 +128,7 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
 
 def pair_numbers(returned: Any, target: Any, place: str = "") -> Iterator[tuple[str, float, float]]:
     """Yield the place, the returned and the expected value of each finite number in matching values."""
-    returned, target = _to_containers(returned), _to_containers(target)
+    returned, target = _to_containers(returned, target), _to_containers(target, returned)
     if (pairs := _pair_parts(returned, target, place)) is not None:
         for key, x, y in pairs:
             yield from pair_numbers(x, y, f"{place}[{key!r}]")
@@ -117,10 +136,17 @@ def pair_numbers(returned: Any, target: Any, place: str = "") -> Iterator[tuple[
         yield place, float(returned), float(target)
 
 
-def _to_containers(value: Any) -> Any:
-    """Return an array or an instance of a user's class as lists and dicts, and any other value as it is."""
-    if find_name(type(value)):
-        value = split_types(value)[0]
+def _to_containers(value: Any, other: Any = None) -> Any:
+    """Return an array, a frame or an instance as lists and dicts, to be compared with ``other``."""
+    if hasattr(value, "iloc") and isinstance(other, dict):
+        return value.to_dict() if value.ndim == 1 else value.to_dict("index")
+    known = KNOWN_TYPES.get(name_known_type(type(value)) or "")
+    if isinstance(other, str) and known is not None and known.content_type is str:
+        return known.read(value)  # a file can state a date or a path only as text
+    while _is_compared_by_parts(value):
+        value = show_plain(value)
+    if type(value) is range:
+        return [*value]
     return value.tolist() if isinstance(value, np.ndarray) else value
 
 
@@ -132,6 +158,8 @@ def _pair_parts(returned: Any, target: Any, place: str) -> list[tuple[Any, Any, 
             problem = "an unexpected entry" if name in keys else "no entry"
             raise Mismatch(f"{problem} {place}[{name}]")
         return [(key, returned[key], target[name]) for name, key in keys.items()]
+    if isinstance(returned, _SETS):
+        returned = sort_members(returned)
     if (
         isinstance(returned, _SEQUENCES)
         and isinstance(target, _SEQUENCES + _SETS)
@@ -145,6 +173,7 @@ def _pair_parts(returned: Any, target: Any, place: str) -> list[tuple[Any, Any, 
 
 def _rank_member(member: Any) -> tuple[int, Any]:
     """Return a key that orders any members. A list among them has been a frozenset."""
+    member = _to_containers(member)
     if isinstance(member, tuple):
         return 0, [*map(_rank_member, member)]
     if isinstance(member, list | frozenset):

@@ -129,7 +129,7 @@ class LoopWorld(LoopAgent):
         say = self._gradients.step(self.protocol, shown)
         if type(say.report) is not OrdinaryReadings:
             self.stage = None if say.to else ANY_KIND
-            return adapter.address(self._prepare(say))
+            return self._translate(self._prepare(say))
         ids = adapter.nodes.ids
         say.to = {ids[node]: (inspected[0],) for node, inspected in say.report.by_agent.items()}
         say.record = None if say.record is None else self._measurements.flatten(say.record, self.protocol)

@@ -10,15 +10,17 @@ from numpy import ndarray
 from vicinal._functions.body_packer import BodyPacker
 from vicinal._functions.imperfect_links import ImperfectLinks
 from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.interface.outcome import AgentResult
-from vicinal.node._async.plain_values import list_converted_types
-from vicinal.node._user_code.nodes import Nodes, pack_body, unpack_body
+from vicinal.node._user_code.classes import name_classes_of_agent
+from vicinal.node._user_code.nodes import Nodes
+from vicinal.node._user_code.packing import pack_snapshot, unpack_body
 from vicinal.node._user_code.sent_floats import ORDINARY_LIMIT
-from vicinal.node._user_code.typed_json import holds_infinity, require_reportable, split_result, unpack_input
+from vicinal.node._user_code.typed_json import holds_infinity, unpack_input
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
+from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol._stepping.declarations import ONE_WAY_SENDERS
 from vicinal.node.protocol.agent_config import ALL_SETTLED, NO_INPUT
+from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.shapes import IDS_ARE_NODES
 
 if TYPE_CHECKING:
@@ -41,7 +43,8 @@ class MessageTranslator:
 
     def __init__(self, config: AgentConfig, resume: object, links: AgentLinks | None) -> None:
         self.nodes = Nodes(config._nodes)
-        self.packer = BodyPacker()
+        name_classes_of_agent(import_object(config.rules["function"]))
+        self.packer = BodyPacker(wire_format_of(config))
         self.run = self.packer.guard.run  # calls a function in this agent's context
         self._token = self.run(ALL_SETTLED.set, self.all_settled)
         if config._world is not None:
@@ -80,9 +83,7 @@ class MessageTranslator:
         if body is not None and (type(body) is not float or not abs(body) < ORDINARY_LIMIT):
             body = self.packer.pack(body)
         direct = self._address_direct(say.to) if say.to else None
-        if direct or body is not None:
-            self.packer.sent = say
-        snapshot = say.snapshot if say.snapshot is None else pack_body(say.snapshot)
+        snapshot = say.snapshot if say.snapshot is None else pack_snapshot(say.snapshot)
         if body is not say.body or snapshot is not say.snapshot or say.to or say.accepts or say.accepts_told:
             say = Say(
                 body,
@@ -97,6 +98,8 @@ class MessageTranslator:
                 say.steady,
                 say.takes,
             )
+        if direct or body is not None:
+            self.packer.sent = say
         return self.settling.attach(say) if self.settling else say
 
     def translate_validator(self, accepts: Accepts | None) -> Accepts | None:
@@ -133,15 +136,11 @@ class MessageTranslator:
         self.run(ALL_SETTLED.reset, self._token)
         self.config._used.pop("all_settled", None)
 
-    def finish(self, returned: object) -> tuple[Any, Any, dict[str, Any]]:
-        """Check how the function has ended, and return its value, its types and the notes for the judge."""
+    def finish(self, types: object) -> dict[str, Any]:
+        """Check how the function has ended, given the types of its value. Return the notes for the judge."""
         notes = self.settling.finish() if self.settling else {}
         if self.links:
             notes |= self.links.list_notes()
-        value, types = split_result(returned, "the return value")
-        require_reportable(types, returned, "the return value")
-        if type(returned) not in SCALAR_TYPES and not isinstance(returned, AgentResult):
-            list_converted_types(returned)  # which gives a notice for each undeclared class
         if holds_infinity(types):
             self.packer.refuse_if_diverged("the return value")
             notes["returned_infinity"] = True
@@ -149,7 +148,7 @@ class MessageTranslator:
             notes["sent_infinity"] = True
         if self.packer.floats.peak is not None:
             notes["diverged"] = {"peak": self.packer.floats.peak}
-        return value, types, notes
+        return notes
 
     def _show_returns(self, heard: Heard) -> Heard:
         senders = self._senders

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from vicinal.interface.errors import format_got, invalid
-from vicinal.node._user_code.typed_json import open_tuple
+from vicinal.node._user_code.typed_json import list_entries
 
 # The form of each distribution's argument, for error messages.
 _DISTRIBUTIONS = {
@@ -43,7 +43,7 @@ def _fill_template(key: str, template: object, rng: np.random.Generator) -> obje
     if not isinstance(template, dict):
         return template
     if len(template) == 1 and (name := next(iter(template))) in _DISTRIBUTIONS:
-        return _draw(key, name, open_tuple(template[name]), rng)
+        return _draw(key, name, list_entries(template[name]), rng)
     return {name: _fill_template(f"{key}.{name}", template[name], rng) for name in sorted(template)}
 
 

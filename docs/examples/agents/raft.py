@@ -16,7 +16,6 @@ import itertools
 from dataclasses import dataclass
 from typing import NamedTuple
 
-import vicinal
 from vicinal.agents import KeyValue, linearizable
 
 SECONDS = {
@@ -30,7 +29,6 @@ BATCH = 20  # the most entries in one message
 consistent = linearizable(KeyValue(initial=""))
 
 
-@vicinal.message
 class Entry(NamedTuple):
     term: int
     client: str | None = None
@@ -38,21 +36,18 @@ class Entry(NamedTuple):
     command: tuple = ()
 
 
-@vicinal.message
 @dataclass
 class AskVote:
     term: int
     last: tuple[int, int]  # the term of the last entry, and the log's length
 
 
-@vicinal.message
 @dataclass
 class Vote:
     term: int
     granted: bool
 
 
-@vicinal.message
 @dataclass
 class Append:
     term: int
@@ -62,21 +57,18 @@ class Append:
     entries: list[Entry]
 
 
-@vicinal.message
 @dataclass
 class Appended:
     term: int
     ok: bool
 
 
-@vicinal.message
 @dataclass
 class Request:
     number: int
     command: tuple
 
 
-@vicinal.message
 @dataclass
 class Response:
     ok: bool

@@ -4,7 +4,6 @@ from dataclasses import dataclass
 
 from market import Market
 
-import vicinal
 from vicinal.interface.learning import Cournot
 from vicinal.mechanisms import together
 from vicinal.mechanisms.game.play import repeated_play
@@ -12,7 +11,6 @@ from vicinal.node import utilities
 from vicinal.node.consensus.counters import counters
 
 
-@vicinal.message
 @dataclass
 class Purchase:
     amount: float

@@ -171,8 +171,6 @@ def _explain_received_tuple(error: BaseException, values: list[Any]) -> str | No
         return None
     if (config := _find_config(values)) is not None and not config._nodes:
         return "in a mechanism, a list or a namedtuple arrives as a tuple; convert it on arrival"
-    if isinstance(error, AttributeError) and not hasattr(list, str(error.name)):
-        return "a namedtuple arrives as a tuple, unless its class has @vicinal.message"
     return None
 
 

@@ -6,8 +6,8 @@ import math
 import pickle
 import re
 import time
+from collections import namedtuple
 from pathlib import Path
-from typing import NamedTuple
 
 import networkx as nx
 import pytest
@@ -28,10 +28,8 @@ SENDER = """
 from collections import namedtuple
 from vicinal.mechanisms import Say
 
-Point = namedtuple("Point", "x")
-
 def send_point(config):
-    yield Say(Point(1))
+    yield Say(namedtuple("Point", "x")(1))
     return 1
 """
 SCENARIO = """
@@ -42,12 +40,8 @@ record.plot = false
 """
 
 
-class Point(NamedTuple):
-    x: int
-
-
 def send_point(config):
-    yield Say(Point(1))
+    yield Say(namedtuple("Point", "x")(1))
     return 1
 
 

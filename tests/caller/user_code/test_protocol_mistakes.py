@@ -109,7 +109,7 @@ def error_of_run(tmp_path, agent, **arguments):
         (has_no_yield, has_no_yield, "has_no_yield has no `yield`, and returned 3"),
         (wants_more, wants_more, "wants_more() missing 2 required positional arguments"),
         (is_async, is_async, "is_async is an `async def` function"),
-        (returns_an_object, returns_an_object, "a dataclass from returns_an_object"),
+        (returns_an_object, returns_an_object, "it comes from returns_an_object"),
         (delegates, forgets_say, "forgets_say yielded 1.0"),
         (runs_together, forgets_say_later, "forgets_say_later yielded None"),
     ],

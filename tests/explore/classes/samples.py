@@ -96,13 +96,12 @@ async def echo(node):
     return op.result
 
 
-@dataclass
-class Undeclared:
-    pass
+def send_local_class(config):
+    @dataclass
+    class Local:
+        pass
 
-
-def send_undeclared(config):
-    yield vicinal.Say(Undeclared())
+    yield vicinal.Say(Local())
 
 
 def swap(config):

@@ -2,6 +2,8 @@
 
 import asyncio
 import enum
+import signal
+from collections import namedtuple
 from dataclasses import make_dataclass
 from datetime import date
 from typing import NamedTuple
@@ -17,16 +19,12 @@ from vicinal.node._user_code.classes import OBJECT_TAG
 UNKNOWN = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})  # as a program with other classes would send it
 
 
-class Level(enum.IntEnum):
-    LOW = 1
-
-
-class Point(NamedTuple):
-    x: int
-
-
 def list_notices(caplog, name):
     return [each.args[0] for each in caplog.records if getattr(each.args[0], "name", None) == name]
+
+
+def send_packed(node, body):
+    node._port.send(None, body)
 
 
 def prepare_sending(*bodies, parse=None):
@@ -35,7 +33,7 @@ def prepare_sending(*bodies, parse=None):
         node.state["got"] = []
         if int(node.id) == 0:
             for body in bodies:
-                node.broadcast(body)
+                send_packed(node, body) if body in (UNKNOWN, (OBJECT_TAG,)) else node.broadcast(body)
         async for message in node:
             node.state["got"].append(message.body)
 
@@ -84,19 +82,26 @@ def test_the_name_of_a_class_is_the_word_of_a_hold():
 
 
 @pytest.mark.parametrize(
-    ("body", "name", "plain"),
-    [(Level.LOW, "Level", 1), (Point(4), "Point", (4,))],
+    ("create", "name", "shown"),
+    [
+        (lambda: enum.IntEnum("Level", "LOW").LOW, "Level", "1"),
+        (lambda: namedtuple("Point", "x")(4), "Point", "Point(x=4)"),
+        (lambda: signal.SIGINT, "Signals", "2"),
+    ],
 )
-def test_an_undeclared_class_is_converted_with_one_notice(body, name, plain, caplog):
+def test_a_class_that_the_receiver_cannot_name_is_converted_with_one_notice(create, name, shown, caplog):
     async def agent(node):
+        body = create()
         node.broadcast(body)
         node.broadcast(body)  # a repetition gets no second notice
-        return repr((await node.receive()).body)  # a Level or a Point would equal its plain form
+        arrived = (await node.receive()).body
+        assert arrived == body
+        return repr(arrived)
 
-    assert list(Simulation(PAIR, agent).run().results.values()) == [repr(plain)] * 2
+    assert list(Simulation(PAIR, agent).run().results.values()) == [shown] * 2
     (notice,) = list_notices(caplog, "changed-types")
     assert name in notice
-    assert "vicinal.message" in notice
+    assert "at the top level" in notice
 
 
 def test_a_class_in_place_of_its_instance_is_refused():
@@ -147,7 +152,7 @@ def test_without_parse_an_unknown_class_is_named():
 def test_a_search_goes_past_an_unknown_class_that_parse_accepts():
     async def agent(node):
         node.parse = Bid.model_validate
-        node.broadcast(UNKNOWN)
+        send_packed(node, UNKNOWN)
         return (await node.receive()).body.price
 
     def is_parsed(net):
@@ -162,9 +167,11 @@ def test_hidden_fields_can_be_stored_but_not_sent():
         limit: int = Field(exclude=True)
         _key: str = "k"
 
-    run_alone(lambda store: store.update(offer=Offer(limit=3)))
-    with pytest.raises(Failure, match=r"Offer .* limit, _key"):
-        prepare_sending(Box([Offer(limit=3)])).run()
+    offer = Offer(limit=3)
+    offer._key = "secret"
+    assert run_alone(lambda store: store.update(offer=offer) or store["offer"] == offer)
+    (arrived,) = prepare_sending(Box([offer])).run().states[1]["got"][0].item
+    assert (type(arrived), vars(arrived), arrived._key) == (Offer, {}, "k")
 
 
 def test_a_stored_list_is_one_after_a_restart():

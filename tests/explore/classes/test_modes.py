@@ -9,7 +9,7 @@ import networkx as nx
 import pytest
 
 import vicinal
-from tests.explore.classes.samples import PAIR, Bid, Box, Vote, echo, fill_box, send_undeclared, spell, swap
+from tests.explore.classes.samples import PAIR, Bid, Box, Vote, echo, fill_box, send_local_class, spell, swap
 from vicinal import Simulation
 
 PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
@@ -69,27 +69,27 @@ def test_an_instance_may_be_expected(price, passes):
     assert result.passed is passes
 
 
-def test_rounds_name_the_undeclared_classes_that_are_sent_or_returned(caplog):
-    class Sent(NamedTuple):
-        x: int
-
-    @dataclass
-    class Returned:
-        x: object
-
+def test_rounds_name_the_classes_that_an_agent_defines(caplog):
     def protocol(config):
+        class Sent(NamedTuple):
+            x: int
+
+        @dataclass
+        class Returned:
+            x: object
+
         heard = yield vicinal.Say(Sent(1))
         return Returned(heard.broadcasts[1 - config.agent])
 
     result = vicinal.run(nx.Graph(PAIR), protocol, lockstep=True)
     assert result.values[0] == {"x": (1,)}
-    assert [caplog.text.count(name) for name in ("Sent", "Returned")] == [1, 1]
+    assert [caplog.text.count(f"each {name}") for name in ("Sent", "Returned")] == [1, 1]
 
 
 @pytest.mark.extended("a sweep")
-def test_a_sweep_names_an_undeclared_class(caplog):
-    vicinal.sweep(nx.Graph(PAIR), send_undeclared, seeds=1, lockstep=True)
-    assert caplog.text.count("the class Undeclared is not declared") == 1
+def test_a_sweep_names_a_class_that_cannot_be_sent(caplog):
+    vicinal.sweep(nx.Graph(PAIR), send_local_class, seeds=1, lockstep=True)
+    assert caplog.text.count("define Local at the top level") == 1
 
 
 SCRIPT = """
@@ -102,7 +102,6 @@ import vicinal
 class Size(enum.Enum):
     SMALL = 1
 
-@vicinal.message
 @dataclass
 class Order:
     sizes: list[Size]

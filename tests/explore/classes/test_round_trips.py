@@ -3,12 +3,11 @@
 import enum
 import json
 import sys
-from collections import Counter, defaultdict, deque
+from collections import Counter, deque
 from dataclasses import dataclass
 from datetime import UTC
 from typing import Generic, TypeVar
 
-import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -18,8 +17,8 @@ import vicinal
 from tests.explore.classes.samples import Bid, Box, Entry, PreVote, Role, Vote, spell
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name
-from vicinal.node._user_code.instances import _STANDARD, UnreadableInstance
-from vicinal.node._user_code.nodes import pack_keys, strip_classes, unpack_keys
+from vicinal.node._user_code.instances import KNOWN_TYPES, UnreadableInstance, rebuild_plain
+from vicinal.node._user_code.packing import pack, unpack
 from vicinal.node._user_code.typed_json import pack_input, restore_types, split_types, unpack_input
 
 T = TypeVar("T")
@@ -42,7 +41,7 @@ def nest(parts):
 
 
 def send(value):
-    return unpack_keys(codec.unpack(codec.pack(pack_keys(value), typed_arrays=True), typed_arrays=True))
+    return unpack(codec.unpack(codec.pack(pack(value, "store"), typed_arrays=True), typed_arrays=True))
 
 
 def give_as_input(value):
@@ -72,15 +71,15 @@ CONTENTS = st.recursive(
 
 @pytest.mark.extended("a property over many values")
 @settings(max_examples=250)
-@given(st.sampled_from([*CLASSES]) | st.sampled_from([*_STANDARD]) | CONTENTS, CONTENTS)
+@given(st.sampled_from([*CLASSES]) | st.sampled_from([*KNOWN_TYPES]) | CONTENTS, CONTENTS)
 def test_a_malformed_body_gives_a_whole_instance_or_an_error_with_its_name(name, content):
     try:
-        outcome = unpack_keys((OBJECT_TAG, name, content))
+        outcome = unpack((OBJECT_TAG, name, content))
     except UnreadableInstance as error:
         outcome = error
     if isinstance(outcome, UnreadableInstance):
         assert str(name)[:200] in str(outcome)
-    elif name not in _STANDARD:
+    elif name not in KNOWN_TYPES:
         assert type(outcome) is CLASSES[name]
         assert repr(outcome)  # which reads every field
 
@@ -88,18 +87,19 @@ def test_a_malformed_body_gives_a_whole_instance_or_an_error_with_its_name(name,
 @pytest.mark.parametrize("content", [{}, {"round": 1}, {"term": 1, "round": 1}, (1,), None])
 def test_other_fields_are_refused(content):
     with pytest.raises(ValueError, match=r"samples:Vote: got .*expected.*\['term'\]"):
-        unpack_keys((OBJECT_TAG, find_name(Vote), content))
+        unpack((OBJECT_TAG, find_name(Vote), content))
 
 
-@dataclass
-class Undeclared:
+class Battery:
     pass
 
 
-@pytest.mark.parametrize("name", ["tabnanny:NannyNag", f"{__name__}:Undeclared"])
-def test_a_name_is_neither_imported_nor_found_in_its_module(name):
+@pytest.mark.parametrize(
+    "name", ["tabnanny:NannyNag", "subprocess:Popen", f"{__name__}:Battery", "pstats:FunctionProfile"]
+)
+def test_a_name_is_not_imported_and_finds_only_the_users_data_classes(name):
     with pytest.raises(ValueError, match=f"{name} is unknown"):
-        unpack_keys((OBJECT_TAG, name, {}))
+        unpack((OBJECT_TAG, name, {}))
     assert "tabnanny" not in sys.modules
 
 
@@ -138,7 +138,7 @@ def test_flags_text_enums_and_root_models_keep_their_class(copy):
     value = (access.READ | access.WRITE, {phase.OPEN: phase.OPEN}, Names(["a"]))
     assert copy(value) == value
     assert spell(copy(value)) == spell(value)
-    assert unpack_keys(strip_classes(pack_keys(Names(["a"])))) == ["a"]
+    assert unpack(pack(Names(["a"]), "message"), rebuild_plain) == ["a"]
 
 
 def test_deferred_annotations_and_aliases_declare_their_classes():
@@ -151,15 +151,14 @@ def test_deferred_annotations_and_aliases_declare_their_classes():
 @pytest.mark.parametrize(
     ("item", "text"),
     [
-        (object(), "holds the object"),
-        (Undeclared(), "Undeclared.*above it too"),
-        (defaultdict(lambda: 1), "a defaultdict of"),
-        (np.array(["a"]), "ndarray"),
+        (object(), r"type object at \.item\[0\]; expected numbers"),
+        (Battery(), "make Battery a dataclass"),
+        ({}.keys(), r"convert it with list"),
     ],
 )
 def test_a_field_that_would_change_is_refused(item, text):
     with pytest.raises(TypeError, match=text):
-        send(Box(item))
+        send(Box([item]))
 
 
 def test_another_kind_of_class_is_refused():

@@ -14,7 +14,7 @@ WIRE = FunctionFormat(typed_arrays=True)
 
 def test_every_change_of_a_value_is_reported_once():
     changes = []
-    store = Store({}, lambda: changes.append(dict(store)), WIRE, print)
+    store = Store({}, lambda: changes.append(dict(store)), WIRE)
     for value in (1, 1, 2):
         store["term"] = value
     del store["term"]
@@ -22,7 +22,7 @@ def test_every_change_of_a_value_is_reported_once():
 
 
 def test_a_store_can_be_filled_to_its_last_byte_after_any_changes():
-    store = Store({"kept": b"\x01", "größe": b"\x02"}, lambda: None, WIRE, print)
+    store = Store({"kept": b"\x01", "größe": b"\x02"}, lambda: None, WIRE)
     del store["größe"]
     store["é"] = "replaced"
     room = MAX_STORE_BYTES - len("kepté".encode()) - 1 - 5  # long bytes have a header of five

@@ -264,9 +264,9 @@ def test_a_history_is_timed_from_the_origin_and_cut_at_the_end(tmp_path, monkeyp
 def test_a_history_takes_no_value_that_it_could_not_read_back(tmp_path):
     log = history_log.HistoryLog(tmp_path, 0, print, pytest.fail)
     with pytest.raises(TypeError, match="arguments"):
-        log.record_call("a", "write", ({1, 2},))
+        log.record_call("a", "write", (object(),))
     with pytest.raises(TypeError, match="result"):
-        log.record_call("a", "read", ())({1, 2})
+        log.record_call("a", "read", ())(object())
 
 
 def test_a_history_that_cannot_be_written_ends_the_agent(tmp_path):

@@ -119,15 +119,13 @@ def test_a_file_that_cannot_be_used_is_named(spoil, message, tmp_path):
 
 
 def test_an_argument_that_cannot_be_kept_is_named():
-    with pytest.raises(ScenarioError, match=r"b\.x\[1\]\[0\]: got a value of type complex.*private="):
-        run(import_agents().echo, private={"a": 0, "b": {"x": [0, np.array([1j])]}})
+    with pytest.raises(ScenarioError, match=r"b\.x\[1\]: got a value of type object.*private="):
+        run(import_agents().echo, private={"a": 0, "b": {"x": [0, object()]}})
 
 
-@pytest.mark.parametrize(
-    ("array", "arrives"), [(np.array([None]), [None]), (np.ma.masked_equal([1, 2], 1), [None, 2])]
-)
-def test_an_array_that_no_file_holds_arrives_as_a_list(array, arrives):
-    assert run(import_agents().echo, private={"a": 0, "b": array}).values["b"]["private"] == arrives
+@pytest.mark.parametrize("array", [np.array([None]), np.ma.masked_equal([1, 2], 1)])
+def test_an_array_that_no_file_holds_arrives_too(array):
+    assert repr(run(import_agents().echo, private={"a": 0, "b": array}).values["b"]["private"]) == repr(array)
 
 
 def test_one_file_can_hold_the_inputs_of_all_agents_but_one_array_cannot(tmp_path):

@@ -109,7 +109,7 @@ def test_an_early_return_ends_as_in_lockstep_wherever_the_cut_is(seed):
 MISTAKES = {
     "raises": r"^agent b, round 1: KeyError: 'price' \(.*group_protocols.py, line \d+\)$",
     "not finite": r"^agent b, round 1: ValueError: a number in the message is not finite",
-    "not encodable": r"^agent b, round 1: TypeError: cannot encode object",
+    "not encodable": r"^agent b, round 1: TypeError: got a value of type object",
     "other kind": r"b sent (kind )?'other'|^agent b, round 1: neighbour . sent kind ''",
     "refuses": r"agent b, round 1: accepts rejected the message 1.0 from [ac]",
     "refuses direct": r"agent b, round 1: accepts_told rejected the message 2.0 from [ac]",

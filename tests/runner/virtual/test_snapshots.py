@@ -16,7 +16,6 @@ CRASH = {
     "faults.latency": 0.01,
     "faults.event": [{"kind": "crash", "at": 0.705, "agents": ["a"], "down": 0.1}],
 }
-COUNTER_NOTICE = "type Counter, which comes back as dict after a crash; store it as dict"
 
 
 def run(protocol, overrides=CRASH, *, virtual=True):
@@ -49,34 +48,20 @@ def test_arrays_come_back_writable(caplog):
     assert caplog.messages == []
 
 
-@pytest.mark.parametrize(
-    ("protocol", "overrides", "named"),
-    [
-        (keep(collections.Counter()), CRASH, COUNTER_NOTICE),
-        (keep(collections.Counter(), since=10), {}, COUNTER_NOTICE),
-        (keep({"x": collections.Counter()}, rounds=3), {}, "type Counter, which comes back as dict"),
-    ],
-)
-def test_one_notice_names_a_type_that_would_change(protocol, overrides, named, caplog):
-    run(protocol, overrides)
-    [notice] = caplog.messages
-    assert named in notice
-
-
 def test_a_run_that_is_not_durable_gets_no_notice(caplog):
-    run(keep(collections.Counter(), rounds=3), {"recovery.durable": "none"})
+    run(keep(object(), rounds=3), {"recovery.durable": "none"})
     assert caplog.messages == []
 
 
-def test_the_notice_outlasts_the_only_agent_that_had_a_counter(caplog):
+def test_a_counter_comes_back(caplog):
     def compare(config, resume=None):
         first, known = resume or (0, collections.Counter() if config.agent == "a" else None)
         for k in range(first, 80):
             yield Say(1, snapshot=(k, known))
         return type(known).__name__
 
-    assert run(compare).values["a"] == "dict"
-    assert COUNTER_NOTICE in caplog.text
+    assert run(compare).values["a"] == "Counter"
+    assert caplog.messages == []
 
 
 def test_lists_and_sets_come_back(caplog):
@@ -93,8 +78,11 @@ def test_lists_and_sets_come_back(caplog):
 
 
 def test_an_error_after_resuming_mentions_the_types():
+    class Tally(collections.Counter):
+        pass
+
     def count(config, resume=None):
-        counts = resume or collections.Counter(rounds=0)
+        counts = resume or Tally(rounds=0)
         while counts.total() < 80:
             yield Say(1, snapshot=counts)
             counts["rounds"] += 1
@@ -104,7 +92,7 @@ def test_an_error_after_resuming_mentions_the_types():
 
 
 @pytest.mark.extended(but=["'\\\\ud800'"])
-@pytest.mark.parametrize("value", [range(2), 2**64, np.zeros(1, complex), "\ud800"], ids=ascii)
+@pytest.mark.parametrize("value", [print, 2**64, "\ud800"], ids=ascii)
 def test_the_log_recovers_an_agent_whose_snapshot_cannot_be_stored(value, caplog):
     result = run(keep(value))
     assert (result.values["a"], result.restarts, result.components[0].epoch) == (0, 1, 0)
@@ -121,19 +109,18 @@ def test_a_snapshot_may_have_nodes_as_keys(value, caplog):
 
 def test_a_skipped_snapshot_leaves_the_one_before():
     in_round_141 = CRASH | {"faults.latency": 0.005}
-    assert run(keep(range(2), rounds=150, since=100), in_round_141).values["a"] == 64
+    assert run(keep(print, rounds=150, since=100), in_round_141).values["a"] == 64
 
 
-@pytest.mark.extended("repeats the notice of a changed type, in processes")
+@pytest.mark.extended("repeats the notice of a skipped snapshot, in processes")
 @pytest.mark.processes
 def test_agents_in_processes_give_the_notice_once(user_module, caplog):
     module = user_module("""
         from vicinal.mechanisms import Say
-        from collections import Counter
-        def keep_counter(config, resume=None):
+        def keep_function(config, resume=None):
             for k in range(3):
-                yield Say(1, snapshot=Counter(k=k))
+                yield Say(1, snapshot=print)
     """)
-    run(module.keep_counter, {}, virtual=False)
+    run(module.keep_function, {}, virtual=False)
     [notice] = caplog.messages
-    assert COUNTER_NOTICE in notice
+    assert "is skipped" in notice

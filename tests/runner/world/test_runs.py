@@ -143,7 +143,7 @@ def returns_early(config):
     ("protocol", "graph", "text"),
     [
         (forgets_yield_from, LINE, "an action was never sent"),
-        (acts_with_an_object, LINE, r"agent a, round 1.*cannot encode object.*test_runs.py, line \d+"),
+        (acts_with_an_object, LINE, r"agent a, round 1.*of type object.*test_runs.py, line \d+"),
         (acts_alone, LINE, "'<act>'.*all agents must act in the same round"),
         (acts_alone, nx.empty_graph("ab"), "after step 0 of the world, a acted, and b did not"),
         (returns_early, nx.empty_graph("ab"), "after step 0 of the world, a returned, and b did not"),

@@ -20,7 +20,6 @@ from typing import Any
 import numpy as np
 
 from vicinal.node._shared_state.variables import read_cell
-from vicinal.node._user_code.classes import find_name
 from vicinal.node._user_code.source_files import is_users_module
 
 SCALARS = (bool, int, float, complex, str, bytes, type(None))
@@ -133,7 +132,7 @@ def _list_class_parts(cls: type) -> list[object]:
         return [cls.__qualname__]
     fields = getattr(cls, "__pydantic_fields__", {}).items()
     defaults = [(name, field.default, field.default_factory, field.metadata) for name, field in fields]
-    return [cls.__name__, cls.__bases__, list_members(cls), defaults, find_name(cls) is None]
+    return [cls.__name__, cls.__bases__, list_members(cls), defaults]
 
 
 def _list_instance_parts(value: Any) -> Iterable[object]:

@@ -38,7 +38,6 @@ from vicinal._caller.scripts.sources import (
 from vicinal._caller.scripts.spelling import ValueSpeller
 from vicinal.errors import UserError
 from vicinal.node._shared_state.variables import read_cell
-from vicinal.node._user_code.classes import find_name
 from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_user_file, is_users_module
@@ -119,10 +118,9 @@ class ModuleWriter:
 
     def finish(self, header: str, declared: Iterable[type] = ()) -> str:
         """Return the module's text. It also declares these classes with ``vicinal.message``."""
-        own = [x for name, x in self._objects.items() if name in self._blocks and isinstance(x, type)]
         calls = [
             f"{self.add(vicinal, '')}.message({self.add(cls, '')})"
-            for cls in dict.fromkeys([*declared, *filter(find_name, own)])
+            for cls in dict.fromkeys(declared)
             if not self._is_decorated(cls)
         ]
         text = "\n".join([header, "", *sorted(self._imports, key=self._imports.__getitem__), ""])

@@ -22,8 +22,10 @@ from vicinal.node._shared_state.contents import list_parts
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.classes import FOREIGN, find_class
 from vicinal.node._user_code.given_code import get_given_objects
+from vicinal.node._user_code.library_types import LIBRARY_TYPES
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
+from vicinal.node._user_code.typed_json import list_packed_names
 from vicinal.node.protocol.imports import ask_for_guard, import_object
 from vicinal.node.secret_values import SECRET_VALUES_FILE, format_secret_values
 from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
@@ -107,7 +109,11 @@ def collect_code(
     secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
     secrets.allow([*loaded._user_code_paths(), *(f"{module}:{name}" for name in writer.values)])
     return ProjectCode(
-        renamed, secrets, files, _list_needed_packages(bundle, imported), list(dict.fromkeys(notices))
+        renamed,
+        secrets,
+        files,
+        _list_needed_packages(bundle, imported, sections),
+        list(dict.fromkeys(notices)),
     )
 
 
@@ -118,10 +124,15 @@ def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dic
         return {path: _find_object(path) for path in (*_list_script_paths(sections), *paths)}
 
 
-def _list_needed_packages(bundle: UserCodeBundle, paths: Iterable[str]) -> list[str]:
-    """Return the modules of other packages that some files import, or that these paths name."""
+def _list_needed_packages(bundle: UserCodeBundle, paths: Iterable[str], sections: object) -> list[str]:
+    """Return the modules of other packages that some files import, these paths name, or the inputs need."""
     named = (path.partition(":")[0] for path in paths)
-    return [*bundle.third_party_modules, *(name for name in named if not is_users_module(name))]
+    of_inputs = {name.partition(".")[0] for name in list_packed_names(sections) if name in LIBRARY_TYPES}
+    return [
+        *bundle.third_party_modules,
+        *(name for name in named if not is_users_module(name)),
+        *sorted(of_inputs),
+    ]
 
 
 def _choose_module_name(out: Path) -> str:

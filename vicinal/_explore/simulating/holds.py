@@ -10,8 +10,8 @@ import numpy as np
 
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import DECLARED, find_name, list_family
-from vicinal.node._user_code.instances import UnreadableInstance, take_apart
-from vicinal.node._user_code.nodes import unpack_keys
+from vicinal.node._user_code.instances import UnreadableInstance, name_known_type, take_apart
+from vicinal.node._user_code.packing import unpack
 
 if TYPE_CHECKING:
     from vicinal.topologies.faults import HoldEvent
@@ -121,7 +121,7 @@ class Traps:
 def read_body(packed: Any) -> Any:
     """Return a body as it was sent. One with an unknown class stays packed, for its receiver to judge."""
     try:
-        return unpack_keys(packed)
+        return unpack(packed)
     except UnreadableInstance:
         return packed
 
@@ -132,7 +132,7 @@ def outline(body: Any) -> Any:
         body = (body, *body) if isinstance(body, tuple) else {"class": body, **take_apart(body)[1]}
     if isinstance(body, dict):
         return {key: _label(item) for key, item in body.items()}
-    return tuple(map(_label, body)) if type(body) in (tuple, list) else _label(body)
+    return tuple(map(_label, body)) if isinstance(body, tuple | list) else _label(body)
 
 
 def _label(part: Any) -> Any:
@@ -161,4 +161,6 @@ def match_word(word: str | None) -> Callable[[Any], bool]:
 def can_arrive_as(cls: type) -> bool:
     """Return whether a received body can be an instance of a class."""
     plain = (dict, tuple, list, set, frozenset, str, bytes, int, float, type(None), np.ndarray, np.generic)
-    return bool(find_name(cls)) or any(issubclass(other, cls) for other in (*plain, *list_family(DECLARED)))
+    if find_name(cls) or name_known_type(cls) or any(map(find_name, type.__subclasses__(cls))):
+        return True
+    return any(issubclass(other, cls) for other in (*plain, *list_family(DECLARED)))

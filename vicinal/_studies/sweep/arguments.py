@@ -378,7 +378,9 @@ def _make_picklable_source(
         source = locate_scenario(source)
     overrides = given.overrides if arrays else settings  # as text, a reference does not lead to its array
     with postpone_expected_answer():
-        loaded = from_python.scenario_from_arguments(source, overrides=overrides, **given.problem)
+        loaded = from_python.scenario_from_arguments(
+            source, overrides=overrides, _are_packed=True, **given.problem
+        )
     for note in loaded.notes:
         skip_ignored(loaded, warn)(note)
     folders = loaded.code_folders

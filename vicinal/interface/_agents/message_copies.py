@@ -60,18 +60,13 @@ def copy_if_mutable(say: Say, wire: WireFormat) -> Say:
     Raises:
         ValueError: if a message is far too large for the format.
     """
-    return copy_with_record(say, say.record, wire)
-
-
-def copy_with_record(say: Say, record: Mapping[str, float] | None, wire: WireFormat) -> Say:
-    """Do as ``copy_if_mutable``, and replace the measurements."""
     body = say.body
     kind = type(body)
     if kind is ndarray and body.ndim == 1 and body.dtype is _arrays.FLOAT64 and body.nbytes <= SIZE_LIMIT:
         body = body.copy()
     elif kind not in NUMBER_TYPES:
         body = small if (small := _copy_small(body)) is not None else _copy_within(body, wire)
-    is_changed = body is not say.body or record is not say.record
+    is_changed = body is not say.body
     to = {}
     if say.to:
         for receiver, message in say.to.items():
@@ -81,8 +76,15 @@ def copy_with_record(say: Say, record: Mapping[str, float] | None, wire: WireFor
             small = _copy_small(message)
             to[receiver] = copied = _copy_within(message, wire) if small is None else small
             is_changed = is_changed or copied is not message
-    if not is_changed:
-        return say
+    return _replace_contents(say, body, to, say.record) if is_changed else say
+
+
+def with_record(say: Say, record: Mapping[str, float]) -> Say:
+    """Return a message with other measurements."""
+    return _replace_contents(say, say.body, say.to, record)
+
+
+def _replace_contents(say: Say, body: Any, to: Mapping[Any, Any], record: Mapping[str, float] | None) -> Say:
     if type(say) is not Say:
         return copy_say(say, body=body, to=to, record=record)
     return Say(

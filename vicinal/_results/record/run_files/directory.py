@@ -27,8 +27,8 @@ from vicinal._results.record.run_files.message_diagram import AsyncRunFailed, wr
 from vicinal.errors import UserError
 from vicinal.interface.suggestions import closest_name
 
-# Version of the run directory's format. Version 2 added accounts.jsonl.
-FORMAT = 2
+# Version of the run directory's format. Version 2 added accounts.jsonl, and 3 more types of values.
+FORMAT = 3
 LIVE_FILE = "live.json"
 _VERSIONED_PACKAGES = (
     "vicinal",
@@ -245,11 +245,11 @@ def read_meta(directory: Path) -> dict[str, Any]:
         raise UserError(f"{directory}: {error.strerror}; {expected}") from None
     meta = read_json_object(directory / "meta.json")
     written = meta.get("format", 1)
-    if written != FORMAT:
+    if written not in (2, FORMAT):
         writer = meta["versions"].get("vicinal") if isinstance(meta.get("versions"), dict) else None
         raise UserError(
             f"{directory / 'meta.json'}: format {written!r}, written by vicinal {writer}; expected format "
-            f"{FORMAT}, which vicinal {version('vicinal')} reads"
+            f"2 or {FORMAT}, which vicinal {version('vicinal')} reads"
         )
     return meta
 

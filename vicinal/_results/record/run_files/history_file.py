@@ -1,27 +1,29 @@
 """The file in which a run in processes keeps the operations of its async agents."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal.broker import codec
 from vicinal.errors import UserError
 from vicinal.node._async.history import CompleteHistory, Operation
-from vicinal.node._process.async_agents.history_log import tag_sequences, untag_sequences
+from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._user_code.packing import pack, unpack
 
 if TYPE_CHECKING:
     from vicinal._results.judge.run_statistics import RunReports
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 HISTORY_FILE = "history.msgpack"
-_FORMAT = 1
+_FORMAT = 2
+_CONTAINERS_OF_FORMAT_1: dict[str, Callable[[Any], Any]] = {"list": list, "tuple": tuple, "dict": dict}
 
 
 def write_history(directory: Path, operations: Iterable[Operation]) -> None:
     """Write the operations in the order of their calls."""
     ordered = sorted(operations, key=lambda operation: operation.called)
-    rows = [tag_sequences(vars(operation)) for operation in ordered]
+    rows = [pack(vars(operation), "store") for operation in ordered]
     data = codec.pack({"format": _FORMAT, "operations": rows}, typed_arrays=True)
     write_file_atomically(directory / HISTORY_FILE, data)
 
@@ -46,8 +48,21 @@ def read_history(directory: Path) -> CompleteHistory:
         raise UserError(f"{path}: {error.strerror}; {expected}") from None
     try:
         content = codec.unpack(data, len(data), typed_arrays=True)
-        if content["format"] != _FORMAT:
+        if content["format"] not in (1, _FORMAT):
             raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
-        return CompleteHistory(Operation(**untag_sequences(row)) for row in content["operations"])
+        read_row = unpack if content["format"] == _FORMAT else _read_format_1
+        return CompleteHistory(Operation(**read_row(row)) for row in content["operations"])
     except codec.Malformed, KeyError, TypeError, ValueError:
         raise UserError(f"{path}: truncated, or not a history; {expected}") from None
+
+
+def _read_format_1(value: object) -> Any:
+    """Return a value of format 1, in which each tuple begins with the name of its container."""
+    if isinstance(value, tuple):
+        tag, *items = value
+        return (
+            unpack(value) if tag == OBJECT_TAG else _CONTAINERS_OF_FORMAT_1[tag](map(_read_format_1, items))
+        )
+    if isinstance(value, dict):
+        return {key: _read_format_1(item) for key, item in value.items()}
+    return value

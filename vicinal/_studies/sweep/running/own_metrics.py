@@ -1,8 +1,9 @@
 """The columns that the user's function ``metrics`` computes from the result of each run."""
 
 import math
+import sys
 from collections.abc import Callable, Collection, Container, Mapping
-from numbers import Real
+from numbers import Integral, Real
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -47,4 +48,9 @@ def _to_cell(name: str, value: object) -> float | None:
         return bool(value)
     if not isinstance(value, Real):
         raise UserError(f"metrics: {name} is {value!r:.100}; expected a number, a truth value or None")
+    if isinstance(value, Integral) and (abs(int(value)) > sys.float_info.max or float(value) != int(value)):
+        raise UserError(
+            f"metrics: {name} is an integer of {int(value).bit_length()} bits, which a column of floats "
+            "would round; return float(...) of it, or its logarithm"
+        )
     return None if math.isnan(value) else float(value)
