@@ -1,5 +1,1 @@
-"""Notice state outside the agents' own objects, which they have in common only if they run in one process.
-
-Looking must not slow a run down, so a change can be missed. Large variables are only sampled, a change that
-lasts one step may fall between two comparisons, and a ``Simulation`` looks only if an agent crashes.
-"""
+"""Find the variables that the agents' code mentions, and compare their values between times and processes."""

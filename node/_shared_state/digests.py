@@ -66,7 +66,7 @@ def _encode_member(member: Any) -> bytes:
 def _list_contents(part: Any, is_users: Callable[[type], bool]) -> Iterable[object]:
     """Return what distinguishes an object from others, without caches that mere reading fills."""
     kind = type(part)
-    if issubclass(kind, io.IOBase) or _is_global_generator(part):
+    if issubclass(kind, io.IOBase) or is_global_generator(part):
         return ()  # each process is meant to have its own
     if issubclass(kind, type | ModuleType):
         return (part.__name__,)
@@ -84,9 +84,10 @@ def _list_contents(part: Any, is_users: Callable[[type], bool]) -> Iterable[obje
     return kind.__qualname__, *(_list_pickled_state(part) if items is None else items)
 
 
-def _is_global_generator(part: object) -> bool:
-    modules = filter(None, (random, sys.modules.get("numpy.random")))
-    return any(part is getattr(module.uniform, "__self__", None) for module in modules)
+def is_global_generator(part: object) -> bool:
+    """Recognise the generator behind the functions of ``random`` or ``numpy.random``."""
+    numpy_generator = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
+    return part is not None and (part is vars(random)["_inst"] or part is numpy_generator)
 
 
 def _list_items(part: Any) -> Iterable[object] | None:

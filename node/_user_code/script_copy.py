@@ -12,7 +12,6 @@ from typing import Any, override
 
 from vicinal.node._user_code.given_code import get_given_objects, keep_given_code
 from vicinal.node._user_code.script_objects import (
-    common_namespaces,
     copied_cell_labels,
     copied_namespaces,
     script_objects,
@@ -82,9 +81,7 @@ class ScriptCopy:
 
     def install(self) -> None:
         """Load a copy of objects by their ``__main__:name``, and let ``import_object`` find them."""
-        first_namespace = len(copied_namespaces)
         _installed.update(self.load())
-        common_namespaces.extend(copied_namespaces[first_namespace:])
         for data in self.private.values():
             _installed.update(ScriptCopy(**data).load())
         script_objects.update(_installed)

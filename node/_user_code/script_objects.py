@@ -15,8 +15,6 @@ SCRIPT_PREFIX = "__main__:"
 script_objects: WeakValueDictionary[str, Any] = WeakValueDictionary()
 # The globals of the functions that were copied to this process.
 copied_namespaces: list[dict[str, Any]] = []
-# Those of them that the processes of all agents have, unlike the globals of an agent's own utility.
-common_namespaces: list[dict[str, Any]] = []
 # The notebook cells of the copied functions: file name -> a label such as "cell In[3]".
 copied_cell_labels: dict[str, str] = {}
 

@@ -239,20 +239,6 @@ def test_an_integer_that_is_squared_again_and_again_goes_on_until_its_message_is
         run(PAIR, square)
 
 
-TOTALS = {"total": 0}
-
-
-def test_a_change_that_is_undone_two_rounds_later_gets_no_notice():
-    def change_total(config):
-        for round_ in range(40):
-            TOTALS["total"] += {20: 5, 22: config.rules["step"]}.get(round_, 0)
-            yield vicinal.Say()
-
-    assert not run(PAIR, change_total, rules={"step": -5}).notices
-    assert [notice.name for notice in run(PAIR, change_total, rules={"step": 0}).notices] == ["shared-state"]
-    assert "in round 20, and lower it again in round 22" in read("reference/protocol-functions.md")
-
-
 def test_the_example_of_a_line_in_a_trace_is_what_a_run_writes(tmp_path):
     def send_seven(config):
         yield vicinal.Say(7)

@@ -100,7 +100,7 @@ def test_an_intercepted_clock_gets_no_notice(caplog):
 
 def test_the_advice_to_intercept_says_which_clock_the_test_has():
     async def agent(node):
-        time.time()
+        time.perf_counter()
 
     with pytest.raises(Nondeterministic, match=r"intercept=True.*net\.now"):
         explore(PAIR, agent, **CHECKS)

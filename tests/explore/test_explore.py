@@ -273,7 +273,7 @@ def test_an_exception_in_the_background_is_found_in_a_run_that_would_end_early()
 
 
 def test_a_failure_that_does_not_repeat_is_not_dropped():
-    runs = itertools.count()
+    runs = (k for k in itertools.count())  # which cannot be copied
 
     async def agent(node):
         assert next(runs) != 5

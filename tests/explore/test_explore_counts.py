@@ -173,7 +173,7 @@ def test_a_seed_is_given_up_after_twenty_undecided_runs(set_plans, caplog):
 
 
 def test_a_search_without_a_failure_still_notices_that_runs_differ():
-    numbers = itertools.count()
+    numbers = (k for k in itertools.count())  # which cannot be copied
 
     async def agent(node):
         return next(numbers)

@@ -192,50 +192,25 @@ def test_run_does_not_take_a_dict_of_classes_for_a_mechanism():
         vicinal.run(PAIR, {"server": Service, "client": Service}, duration=1)
 
 
-@pytest.mark.vicinal_ignore("shared-state")
 @pytest.mark.parametrize(
-    "call",
+    "make_agent",
     [
-        functools.partial(vicinal.explore, steps=1000),
-        functools.partial(vicinal.search, seeds=[0]),
-    ],
-    ids=["explore", "search"],
-)
-@pytest.mark.parametrize(
-    ("make_agent", "text"),
-    [
-        (lambda: Service().run, "owners in the Service object"),
-        (lambda: SharedService, "SharedService.owners"),
-        (make_closure, "table in the closure of"),
-        (make_closure_for_each, "table in the closure of"),
-        (make_singleton, "the cached result of get_service"),
-        (lambda: use_module, "OWNERS"),
-        (lambda: functools.partial(serve_or_ask, owners={}), "the argument owners of serve_or_ask"),
+        lambda: Service().run,
+        lambda: SharedService,
+        make_closure,
+        make_closure_for_each,
+        make_singleton,
+        lambda: use_module,
+        lambda: functools.partial(serve_or_ask, owners={}),
     ],
     ids=["object", "class", "closure", "closures", "cache", "module", "partial"],
 )
-def test_a_search_names_the_variable_that_outlasts_a_crash(call, make_agent, text, caplog):
-    OWNERS.clear()
-    SharedService.owners.clear()
-    call(STAR, make_agent(), duration=1, always=[one_holder])
-    (notice,) = list_notices(caplog, "shared-state")
-    assert text in notice
-    assert ("Pass the class Service" in notice) == ("object" in text)
-
-
-@pytest.mark.vicinal_ignore("shared-state")
-def test_a_queue_is_noticed_although_each_run_leaves_it_empty(caplog):
-    queue = []
-
-    async def work(node):
-        if not queue:
-            queue.append("job")
-        await asyncio.sleep(0.5)
-        queue.clear()
-
-    crash = {"event": [{"kind": "crash", "at": 0.2, "agents": ["server"], "down": 0.1}]}
-    vicinal.search(PAIR, work, seeds=[0], faults=crash, always=[one_holder])
-    assert "queue in the closure" in list_notices(caplog, "shared-state")[0]
+def test_a_search_finds_the_bug_that_a_variable_would_hide_by_outlasting_a_crash(make_agent):
+    with pytest.raises(vicinal.Failure) as caught:
+        vicinal.explore(STAR, make_agent(), duration=1, always=[one_holder], steps=3000, shrink=False)
+    assert caught.value.check == "one_holder"
+    assert not OWNERS
+    assert not SharedService.owners
 
 
 def test_a_cache_of_numbers_is_no_state(caplog):
@@ -261,12 +236,12 @@ def test_a_clock_that_intercept_replaces_is_no_state(caplog):
 @pytest.mark.extended("starts pytest")
 def test_a_test_can_ignore_a_notice_by_its_name(tmp_path):
     source = """
-        import pytest, vicinal
+        import random, pytest, vicinal
 
-        seen = []
+        rng = random.Random(0)
 
         async def observe(node):
-            seen.append(node.id)
+            rng.random()
 
         @pytest.mark.parametrize(
             "name", [pytest.param(x, marks=pytest.mark.vicinal_ignore(x)) for x in ("shared-state", "flood")]
@@ -279,7 +254,7 @@ def test_a_test_can_ignore_a_notice_by_its_name(tmp_path):
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
     assert "1 failed, 1 passed" in output
     assert "FAILED test_it.py::test_it[flood]" in output
-    assert "Failure: shared-state: agents have changed test_it.seen" in output
+    assert "Failure: shared-state: each agent drew the same numbers from its copy of test_it.rng" in output
     assert "test_it[shared-state]" not in output
 
 

@@ -488,7 +488,7 @@ def test_the_audit_names_the_call_and_the_line(call, name):
         call()
 
     with pytest.raises(Nondeterministic) as caught:
-        search(ALONE, agent)
+        Simulation(ALONE, agent, audit=True).run()
     assert f"agent a uses {name} ({__file__}, line {call.__code__.co_firstlineno})" in str(caught.value)
 
 

@@ -13,7 +13,6 @@ import pytest
 
 import vicinal
 from vicinal import Failure, Simulation, explore, search
-from vicinal.agents import Nondeterministic
 
 PAIR = [(0, 1)]
 SHORT = {"duration": 1}
@@ -62,7 +61,7 @@ def test_a_state_may_hold_any_object_under_explore(value):
         await Replica(node).run()
 
     assert explore(
-        PAIR, agent, eventually=[lambda net: net.states[1]["value"] is value], steps=600, **SHORT
+        PAIR, agent, eventually=[lambda net: net.states[1]["value"] == value], steps=600, **SHORT
     ).complete_runs
 
 
@@ -126,13 +125,12 @@ def test_the_conversion_is_blamed_only_for_what_it_has_changed(value, lost):
     assert str(caught.value).partition("changed each ")[2].partition(".")[0] == lost
 
 
-def test_the_remedy_for_a_random_id_works():
+def test_agents_in_a_search_draw_different_random_ids():
     async def agent(node):
         return uuid.uuid4().hex
 
     options = {"seeds": [0], "eventually": [lambda net: net.results[0] != net.results[1]], **SHORT}
-    with pytest.raises(Nondeterministic, match="intercept=True, your own code"):
-        search(PAIR, agent, **options)
+    assert search(PAIR, agent, **options) == 1
     assert search(PAIR, agent, intercept=True, **options) == 1
 
 

@@ -12,12 +12,10 @@ import pytest
 
 import vicinal
 from vicinal._explore.scheduling.clock import VirtualClock
-from vicinal.node._shared_state.changes import ChangeWatch
-from vicinal.node._shared_state.watch import SharedStateWatch
+from vicinal.node._own_variables.variables import Variables
 from vicinal.runner._async_runs.recording import Recording
 
 YEAR = 365 * 86_400
-WAITING = []
 QUIET_SCRIPT = """
 import asyncio
 import vicinal
@@ -43,13 +41,6 @@ async def return_after_recording(node):
     if node.id == 0:
         await asyncio.Event().wait()
     await meter(node)
-
-
-async def queue_for_a_while(node):
-    await asyncio.sleep(node.rules["from"])
-    WAITING.append(node.id)
-    await asyncio.sleep(5)
-    WAITING.pop()
 
 
 def count_calls(monkeypatch, owner, name):
@@ -108,27 +99,10 @@ def test_a_sample_visits_only_the_agents_that_have_recorded_or_ended(monkeypatch
     assert sorted(name for _, name, _ in visits) == ["0", "1", "1", "2", "2"]
 
 
-def test_a_change_that_is_undone_is_seen_across_skipped_looks():
-    # The watch compares at look 512, which is second 10.24. No event comes near it.
-    result = vicinal.run([(0, 1)], queue_for_a_while, rules={"from": 8}, virtual=True, plot=False)
-    assert ["WAITING" in notice for notice in result.notices] == [True]
-
-
-def test_polls_in_bulk_compare_whenever_one_of_them_would(monkeypatch):
-    watch = SharedStateWatch([f"{__name__}:meter"])
-    comparisons = count_calls(monkeypatch, watch, "_compare")
-    totals = []
-    for count in (0, 1, 5, 1, 1, 0, 7, 1, 15, 100):  # up to 0, 1, 6, 7, 8, 8, 15, 16, 31 and 131
-        watch.poll(count)
-        totals.append(len(comparisons))
-    watch.finish()
-    assert totals == [0, 1, 2, 3, 4, 4, 4, 5, 5, 6]
-
-
 def test_a_step_without_events_only_moves_the_clock(monkeypatch):
     with vicinal.Simulation([(0, 1)], meter) as sim:
         sim.advance(0.5)
-        readings = count_calls(monkeypatch, ChangeWatch, "_read")
+        readings = count_calls(monkeypatch, Variables, "pass_on_changes")
         sim.advance(0.25)
         assert (sim.now, readings) == (0.75, [])
         sim.advance(0.5)

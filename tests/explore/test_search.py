@@ -123,7 +123,7 @@ def test_a_search_that_passes_returns_the_number_of_seeds():
     ("where", "text"), [("message", "one has the message 0 from"), ("state", "or states")]
 )
 def test_state_that_outlives_a_run_is_reported(where, text):
-    shared = itertools.count()
+    shared = (k for k in itertools.count())  # which cannot be copied
 
     async def agent(node):
         if where == "message":

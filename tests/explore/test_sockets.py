@@ -306,7 +306,7 @@ def test_a_library_that_is_imported_inside_the_agent_keeps_the_simulated_clock(t
 
 
 def test_a_failure_that_does_not_replay_is_still_named():
-    counter = itertools.count()
+    counter = (k for k in itertools.count())  # which cannot be copied
 
     async def agent(node):
         node.broadcast(bytes(100) + next(counter).to_bytes(4))  # a report shows only the start

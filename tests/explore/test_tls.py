@@ -121,7 +121,7 @@ def test_a_length_that_changes_the_run_is_named_with_a_remedy():
 
 
 def test_results_must_still_agree():
-    lengths = itertools.count()
+    lengths = (k for k in itertools.count())  # which cannot be copied
     with pytest.raises(Nondeterministic, match=r"results or states do not agree.*asyncio.all_tasks\(\)"):
         search(PAIR, build_agent(create_line=lambda: bytes(next(lengths)) + b"\n"), intercept=True)
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from vicinal._explore.scheduling.clock import VirtualClock
 from vicinal._results.judge.components import MembershipLog
 from vicinal._results.record.journal.events import read_events
 from vicinal._results.record.measurements.parquet import read_record
@@ -54,7 +55,7 @@ def run(tmp_path, monkeypatch):
     path = tmp_path / "line.toml"
     path.write_text('topology.edges = [["a", "b"], ["b", "c"], ["c", "d"]]')
 
-    def run_scenario(stopped=lambda looks: False, duration=2, events=EVENTS, **conditions):
+    def run_scenario(stopped=lambda: False, duration=2, events=EVENTS, **conditions):
         mechanism = {"agent": f"{__name__}:stopwatch", "duration": duration}
         mechanism |= {key: [f"{__name__}:{name}"] for key, name in conditions.items()}
         scenario = load_scenario(
@@ -124,13 +125,13 @@ def test_a_condition_without_anything_to_examine_fails(run):
     assert "no agent returned" in flaw
 
 
-def test_an_interrupted_run_keeps_its_samples(run, tmp_path):
-    counts = []
+def test_an_interrupted_run_keeps_its_samples(run, tmp_path, monkeypatch):
+    def stopped():
+        return clocks[0].now >= 0.32
 
-    def stopped(looks):
-        counts.append(looks)
-        return sum(counts) >= 16  # from 0.32 s on
-
+    clocks = []
+    call_every = VirtualClock.call_every
+    monkeypatch.setattr(VirtualClock, "call_every", lambda *x: (clocks.append(x[0]), call_every(*x)))
     with pytest.raises(Interrupted):
         run(stopped=stopped)
     assert read_record(tmp_path).latest("time") == dict.fromkeys("abc", 0.25)

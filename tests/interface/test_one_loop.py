@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import networkx as nx
 import numpy as np
@@ -247,14 +248,14 @@ def test_runs_in_several_threads_draw_the_same_edges(tmp_path):
 
 
 def test_an_agent_is_freed_as_soon_as_it_has_returned():
-    inputs = {}
+    inputs = mock.Mock(references={})  # which the agents share
 
     def hold(config):
         config.private["model"] = np.zeros(3)
-        inputs[config.agent] = weakref.ref(config.private["model"])
+        inputs.references[config.agent] = weakref.ref(config.private["model"])
         yield Say(1.0)
         yield Say(1.0)
-        return inputs[0]() is None
+        return inputs.references[0]() is None
 
     result = vicinal.run([(0, 1)], hold, private={0: {}, 1: {}}, links={"up": 0.5}, lockstep=True)
     assert result.values == {0: False, 1: True}

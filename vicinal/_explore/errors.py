@@ -73,6 +73,7 @@ class Failure(AssertionError, VicinalError):
         self.faults = faults
         self.digest = digest
         self.diagram = diagram
+        self._replay_options: dict[str, Any] = {}  # what a ``Simulation`` needs beyond the search's arguments
         self._setup: Any = None  # the ``Setup`` with which a simulated run can be repeated
         self._traced: Any = None  # the ``TracedRun``, if the run had a trace
 

@@ -32,9 +32,6 @@ class Exploration:
         spared: the agents that were never crashed, paused or cut off.
         options_off: those of ``hold``, ``stall`` and, under ``intercept``, ``short_reads`` that were off.
         is_silent: whether no agent sent a message in any run.
-        lasting_variables: those that agents have changed in this process, and that outlast a simulated
-            crash. Unless they are caches of ``functools``, a search passes only if ``shared-state`` is
-            ignored.
     """
 
     runs: int = 0
@@ -53,7 +50,6 @@ class Exploration:
     spared: tuple[str, ...] = ()
     options_off: tuple[str, ...] = ()
     is_silent: bool = False
-    lasting_variables: tuple[str, ...] = field(default=(), compare=False)  # depends on earlier runs
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
         printer.text(str(self))
@@ -113,7 +109,6 @@ def add_explorations(first: Exploration, second: Exploration) -> Exploration:
         spared=first.spared,
         options_off=first.options_off,
         is_silent=first.is_silent and second.is_silent,
-        lasting_variables=tuple(sorted({*first.lasting_variables, *second.lasting_variables})),
     )
 
 

@@ -162,18 +162,9 @@ def draw_in_world(config):
     [(draw_in_rounds, {}), (draw_in_node, {"virtual": True}), (draw_in_rounds, {"world": draw_in_world})],
     ids=["rounds", "async", "world"],
 )
-def test_the_advised_generator_exists_and_is_of_the_same_library(agent, keywords, module):
-    seeded = run(PAIR, agent, rules={"agents": module, "world": module}, **keywords)
-    assert not seeded.passed
-    (notice,) = seeded.notices
-    advice = r"draw from (\S+), or give each agent( and the world)? a generator of its own, such as (\S+\))"
-    given, names_world, own = re.search(advice, notice).groups()
-    assert (names_world is not None) == ("world" in keywords)
-    assert own.startswith(f"{module}.")
-    for of_agents in (given, own):
-        result = run(PAIR, agent, rules={"agents": of_agents, "world": own}, **keywords)
-        assert result.passed
-        assert result.notices == []
+def test_agents_and_worlds_may_seed_a_global_generator(agent, keywords, module):
+    result = run(PAIR, agent, rules={"agents": module, "world": module}, **keywords)
+    assert (result.passed, result.notices) == (True, [])
 
 
 FLOWS = {

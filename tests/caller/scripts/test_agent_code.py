@@ -1,6 +1,7 @@
 """Test which of the user's code and variables are watched, copied and compared for other processes."""
 
 import hashlib
+import threading
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,6 @@ from vicinal._caller.user_code.user_state import (
     copy_agent_code,
     digest_agent_variables,
     list_scenario_agent_code,
-    watch_shared_state,
 )
 from vicinal._studies.sweep.planning.grid_functions import NamedGrid
 from vicinal._studies.sweep.running.worker_code import DIFFERENCES_KEY, WorkerCode
@@ -58,21 +58,10 @@ def test_the_agents_code_includes_utilities_but_not_the_expected_answer(user_mod
     assert list_scenario_agent_code(homes) == [f"{name}:Home"]
 
 
-@pytest.mark.parametrize("graph", [PAIR, [*PAIR, ("b", "c")]])
-def test_a_change_that_is_undone_is_still_noticed(user_module, graph):
-    module = user_module(MIX)
-    loaded = scenario_from_arguments(graph, agent=module.mix)
-    notices = []
-    with watch_shared_state(loaded, lambda: False, notices.append) as stopped:
-        module.SCALE.append(2)
-        assert not stopped()
-        module.SCALE.pop()
-    assert len(notices) == 1
-
-
 def test_a_worker_names_a_changed_variable_in_each_of_its_runs(user_module):
     changed, unchanged = user_module(MIX), user_module(MIX)
     variants = [scenario_from_arguments(PAIR, agent=module.mix) for module in (changed, unchanged)]
+    changed.SCALE = unchanged.SCALE = threading.Lock()  # which cannot be sent
     code = WorkerCode.from_scenarios([*variants, load_scenario("star-9")], copies_script=False)
     changed.SCALE = [2]
     for _ in range(2):

@@ -3,7 +3,6 @@
 import base64
 import gc
 import random
-import re
 import sys
 from dataclasses import replace
 from functools import partial
@@ -81,41 +80,6 @@ def test_another_version_of_python_does_not_read_the_pickle(script):
     copy = replace(copy_script_code(["__main__:f"]), python="cpython 3.2", data="")
     with pytest.raises(ValueError, match=r"the script runs in cpython 3\.2, but"):
         copy.load()
-
-
-@pytest.mark.processes
-@pytest.mark.extended(but=["written"])
-@pytest.mark.parametrize(("step", "named"), [("W[0, 1]", []), ("W.fill(2)", ["W"])], ids=["read", "written"])
-def test_a_global_matrix_is_named_only_if_an_agent_changes_its_copy(script, step, named):
-    top = "import networkx\nW = np.eye(2)\nG = networkx.path_graph(2)"
-    main = script(top + MIX.format(f"{step}, G.degree[0]"))
-    notices = []
-    vicinal.run(PAIR, main.mix, warn=notices.append)
-    assert [re.search("copy of (.*);", notice)[1] for notice in notices] == named
-
-
-@pytest.mark.processes
-@pytest.mark.extended(but=["None-read"])
-@pytest.mark.parametrize(
-    ("step", "named"),
-    [
-        pytest.param("NAMES[0], NUMBERS[0]", [], id="read"),
-        pytest.param("NAMES.sort(reverse=True), NUMBERS[0]", ["NAMES"], id="reordered"),
-        pytest.param("NAMES.append(0.5), NUMBERS[0]", ["NAMES"], id="no longer texts"),
-        pytest.param("NAMES[0], NUMBERS.__setitem__(-1, 0)", ["NUMBERS"], id="changed at its far end"),
-        pytest.param("NAMES[0], globals().update(later=[1]), later", [], id="another variable becomes one"),
-    ],
-)
-@pytest.mark.parametrize("hosts", [None, 1])
-def test_a_global_list_of_texts_or_whole_numbers_is_named_only_if_it_changes(script, hosts, step, named):
-    top = "NAMES = ['north', 'south', 'west']\nNUMBERS = list(range(5000))\nlater = None"
-    if hosts and "later" in step:
-        named = ["later"]  # the agents of a host group share it
-    main = script(top + MIX.format(step))
-    notices = []
-    vicinal.run(PAIR, main.mix, hosts=hosts, warn=notices.append)
-    assert {notice.name for notice in notices} <= {"shared-state"}
-    assert [name for name in ("NAMES", "NUMBERS", "later") if name in " ".join(notices)] == named
 
 
 @pytest.mark.processes

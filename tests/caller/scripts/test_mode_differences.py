@@ -22,35 +22,25 @@ def delegate(config):
 """
 
 
-@pytest.mark.parametrize("step", [0, 1])
 @pytest.mark.parametrize(
-    ("protocol", "label"),
-    [
-        ("counter.count", "self in count"),
-        ("counter", "the Counter object"),
-        ("functools.partial(Counter.count, counter)", "the argument 1 of count"),
-        ("delegate", "method"),
-    ],
+    "protocol", ["counter.count", "counter", "functools.partial(Counter.count, counter)", "delegate"]
 )
-def test_a_sweep_names_a_bound_object_only_if_agents_change_it(script, caplog, protocol, label, step):
-    main = script(f"{COUNTER}counter = Counter({step}); method = counter.count; protocol = {protocol}")
-    vicinal.sweep(PAIR, main.protocol, lockstep=True, library="pyarrow")
-    assert (f"the agents changed {label}," in caplog.text) == bool(step)
+def test_each_agent_has_its_own_attributes_in_a_bound_object(script, protocol):
+    main = script(f"{COUNTER}counter = Counter(1); method = counter.count; protocol = {protocol}")
+    result = vicinal.run(PAIR, main.protocol, lockstep=True)
+    assert (result.values, result.notices, main.counter.total) == ({"a": 1, "b": 1}, [], 0)
 
 
 @pytest.mark.processes
-def test_a_run_explains_copies_and_relative_paths(script, caplog):
+def test_a_run_explains_relative_paths(script):
     main = script("""
-        history = []
         def read(config):
-            history.append(config.agent)
             yield Say(0)
             open("study.py")
             yield Say(0)
     """)
     with pytest.raises(vicinal.RunFailed, match=r"study\.py.*needs absolute paths"):
         vicinal.run(PAIR, main.read)
-    assert "changes to a copy do not come back" in caplog.text
 
 
 @pytest.mark.parametrize(

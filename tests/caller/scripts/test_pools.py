@@ -78,10 +78,10 @@ def test_each_run_of_a_sweep_starts_from_the_scripts_values(script, jobs):
         counter.total = 20
     """)
     table = vicinal.sweep(PAIR, main.counter.count, seeds=3, jobs=jobs, **PROBLEM)
-    assert table["mean"].to_pylist() == [2243] * 3
+    assert table["mean"].to_pylist() == [1132] * 3
     # The originals are unchanged, and the class works on them again.
-    assert vicinal.run(PAIR, main.counter.count, lockstep=True).mean == 2243
-    assert main.log == [0, 0, 0]
+    assert vicinal.run(PAIR, main.counter.count, lockstep=True).mean == 1132
+    assert main.log == [0]
 
 
 def test_a_sweep_with_one_job_runs_code_that_cannot_be_copied(script, caplog):
@@ -120,7 +120,7 @@ def test_a_sweep_fails_the_runs_in_which_a_scripts_generator_ignores_the_seeds(s
         table = vicinal.sweep(PAIR, partial(main.draw, is_seeded=is_seeded), seeds=2, **PROBLEM)
         assert len(set(table["mean"].to_pylist())) == distinct
         assert table["kept"].to_pylist() == [is_seeded] * 2
-    assert "the agents changed rng" in table["verdict"][0].as_py()
+    assert "the same numbers from its copy of rng" in table["verdict"][0].as_py()
 
 
 def test_a_scripts_function_that_is_named_as_text_resumes_only_unchanged(script, user_module, tmp_path):

@@ -121,23 +121,20 @@ async def tap(address, traffic):
         yield replace(address, port=server.sockets[0].getsockname()[1])
 
 
-def test_a_run_names_a_changed_variable_and_a_module_needs_no_cloudpickle(user_module):
+def test_a_run_sends_a_changed_variable_and_takes_no_order_of_a_set_for_a_change(user_module):
     module = user_module("""
-        import sys
         from random import gauss
         STEP = 1
         WORDS = {word: 0 for word in {"red", "green", "blue", "grey"}}, {"x", "y", "z", ("u", "v")}
         async def agent(node):
             node.broadcast(gauss(len(WORDS), 1))
             await node.receive()
-            return STEP, "cloudpickle" in sys.modules
+            return STEP
     """)
     module.STEP = 2
     result = vicinal.run(PAIR, module.agent, **UNRECORDED)
-    assert result.values == {"a": (1, False), "b": (1, False)}
-    [notice] = [text for text in result.notices if text.name == "shared-state"]
-    assert notice.startswith(f"{module.__name__}.STEP has another value here")
-    assert "not checked" not in notice  # which --vicinal-strict looks for
+    assert result.values == {"a": 2, "b": 2}
+    assert "shared-state" not in [notice.name for notice in result.notices]
 
 
 def require_positive(value):

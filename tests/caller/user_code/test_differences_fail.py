@@ -58,15 +58,15 @@ def test_generator_in_a_closure_fails_a_run_in_processes():
     def draw(config):
         yield vicinal.Say(rng.random())
 
-    assert "rng in the closure" in vicinal.run(EDGE, draw).verdict
+    assert "its copy of rng" in vicinal.run(EDGE, draw).verdict
 
 
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
-def test_shared_variable_fails_each_run_unless_it_is_ignored(mode):
-    informed = set()
+def test_variable_that_cannot_be_copied_fails_each_run_unless_it_is_ignored(mode):
+    informed = [(k for k in ())]
 
     def flood(config):
-        informed.add(config.agent)
+        informed.append(len(informed))
         yield vicinal.Say(0)
 
     for _ in range(2):
@@ -81,14 +81,9 @@ def toss(config):
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_agents_that_seed_a_global_generator_agree_or_fail(mode):
-    seed = random.seed
+def test_agents_that_seed_a_global_generator_agree(mode):
     result = vicinal.run(EDGE, toss, **mode)
-    if mode:
-        assert result.verdict.startswith("the agents seeded the global generator of random")
-    else:
-        assert (result.passed, result.values[0]) == (True, result.values[1])
-    assert random.seed is seed
+    assert (result.passed, set(result.values.values())) == (True, {random.Random(7).random()})
 
 
 def test_intercepted_agents_may_seed_their_own_random():
@@ -123,14 +118,14 @@ STEPPING = """
     STEP = 0.1
     def step(config):
         yield vicinal.Say(0)
-        return STEP
+        return bool(STEP)
 """
 
 
 @pytest.mark.processes
 def test_setting_that_the_processes_lack_fails_a_run_and_a_sweep(user_module):
     module = user_module(STEPPING)
-    module.STEP = 0.5
+    module.STEP = bytes(2**21)  # which is too large to be sent
     assert "STEP has another value here" in vicinal.run(EDGE, module.step).verdict
     with pytest.raises(vicinal.VicinalError, match="STEP has another value here"):
         vicinal.sweep(EDGE, module.step, seeds=2, jobs=2, lockstep=True)

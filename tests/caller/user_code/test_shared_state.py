@@ -1,4 +1,4 @@
-"""Test the notices on state that agents share only in one process, and on constants that a script changes."""
+"""Test that sound programs get no notice on shared state, and how processes compare their constants."""
 
 import itertools
 import random
@@ -52,41 +52,6 @@ def _keep_global_generators():
 
 
 @pytest.mark.parametrize(
-    ("top", "step", "named"),
-    [
-        ("CALLS = []", "CALLS.append(config.agent)", "{}.CALLS,"),
-        ("total = 0", "global total; total -= 1", "{}.total,"),
-        ("", "global leader; leader = config.agent", "{}.leader,"),
-        ("class Vertex:\n    count = 0", "Vertex.count += 1", "{}.Vertex.count,"),
-        ("class Box:\n    items = {}\n    def put(self): self.items[1] = 2", "Box().put()", "{}.Box.items,"),
-        ("class Box: pass\nBOX = Box()", "BOX.owner = config.agent", "{}.BOX,"),
-        ("WEIGHTS = np.zeros(1_000_000)", "WEIGHTS[:] += 1", "{}.WEIGHTS,"),
-        ("RNG = np.random.default_rng(0)", "RNG.normal()", "{}.RNG,"),
-        ("import itertools\nIDS = itertools.count()", "next(IDS)", "{}.IDS,"),
-        ("import itertools\nBATCHES = itertools.cycle([1, 2])", "next(BATCHES)", "{}.BATCHES,"),
-        ("BATCHES = (k for k in range(9))", "next(BATCHES)", "{}.BATCHES,"),
-        *(
-            (
-                f"import functools\n@functools.{decorator}\ndef start(): return np.zeros(2)",
-                "x = start(); yield Say(); yield Say(); x += 1",
-                "a cached result of {}.start,",
-            )
-            for decorator in ("cache", "lru_cache")
-        ),
-        ("import networkx\nG = networkx.path_graph(2)", "G.nodes[0]['x'] = 1", "{}.G,"),
-        ("SEEN = set()\ndef note(x): SEEN.add(x)\nRULES = {'a': note}", "RULES['a'](1)", "{}.SEEN,"),
-        ("def note(x, seen=[]): seen.append(x)", "note(1)", "the default of seen in {}.note,"),
-        ("import random", "random.seed(1)", "the global generator of random,"),
-        ("", "np.random.seed(1)", "the global generator of np.random,"),
-    ],
-)
-def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
-    module = write_protocol(top, step)
-    [notice] = notices_of(agent=module.protocol, lockstep=True)
-    assert named.format(module.__name__) in notice
-
-
-@pytest.mark.parametrize(
     ("top", "step"),
     [
         ("TABLE = {'a': [1.0, float('nan')]}\nTABLE['self'] = TABLE", "TABLE['a']"),
@@ -108,7 +73,7 @@ def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
         ("import collections\nCOSTS = collections.defaultdict(float)", "COSTS[config.agent]"),
         ("import random", "random.Random(1).random(), np.random.default_rng(1).normal()"),
         ("class Vertex:\n    count = 0", "v = Vertex(); v.count += 1"),
-        ("class Lazy(list):\n    def __iter__(self): raise SystemExit\nDATA = Lazy()", "len(DATA)"),
+        ("class Lazy(list):\n    def __iter__(self): raise OSError\nDATA = Lazy()", "len(DATA)"),
     ],
 )
 def test_a_sound_program_gets_no_notice(write_protocol, notices_of, top, step):
@@ -119,82 +84,6 @@ def test_a_variable_that_only_the_script_changes_is_not_watched(write_protocol, 
     module = write_protocol("SHOWN = []\ndef show(agent, progress): SHOWN.append(agent)", "pass")
     assert notices_of(agent=module.protocol, lockstep=True, watch=module.show) == []
     assert module.SHOWN
-
-
-@pytest.mark.extended(
-    only=[
-        "-np.random.seed(int(config.private))-np.random.normal()-virtual",
-        "BIDS = {}-BIDS[config.agent] = config.private--virtual",
-        "BIDS = {}-BIDS[config.agent] = config.private-yield Say(); BIDS.clear()-virtual",
-    ]
-)
-@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
-@pytest.mark.parametrize(
-    ("top", "step", "later"),
-    [
-        ("", "np.random.seed(int(config.private))", "np.random.normal()"),
-        ("BIDS = {}", "BIDS[config.agent] = config.private", ""),
-        ("BIDS = {}", "BIDS[config.agent] = config.private", "yield Say(); BIDS.clear()"),
-    ],
-)
-def test_a_run_that_ends_in_its_initial_state_gets_the_notice(
-    write_protocol, notices_of, mode, top, step, later
-):
-    module = write_protocol(top, step, later)
-    first, repeated = (notices_of(agent=module.protocol, **{mode: True}) for _ in range(2))
-    assert len(first) == 1
-    assert repeated == first
-
-
-def test_a_failed_run_gets_the_notice(write_protocol, notices_of):
-    module = write_protocol("CALLS = []", "CALLS.append(1); assert len(CALLS) == 1")
-    notices = []
-    with pytest.raises(vicinal.RunFailed):
-        notices_of(agent=module.protocol, lockstep=True, warn=notices.append)
-    assert "CALLS" in notices[0]
-
-
-def test_a_mechanisms_class_attribute_is_named(user_module, notices_of):
-    module = user_module("""
-        from vicinal.mechanisms import Allocation, DirectMechanism
-
-        class Auction(DirectMechanism[float]):
-            bids = {}
-
-            def protocol(self, agent, value, routes):
-                self.bids[agent] = value
-                yield Say()
-                return Allocation([1.0])
-
-            def utility(self, value, allocation):
-                return value
-    """)
-    assert f"{module.__name__}.Auction.bids" in notices_of(agent=module.Auction, lockstep=True)[0]
-
-
-def test_async_agents_get_the_notice(user_module, notices_of):
-    module = user_module("CALLS = []\nasync def agent(node): CALLS.append(node.id)")
-    mechanism = {"name": "async", "agent": f"{module.__name__}:agent", "duration": 1}
-    assert any("CALLS" in notice for notice in notices_of(agent=mechanism, virtual=True))
-
-
-@pytest.mark.extended("starts real processes")
-@pytest.mark.processes
-def test_a_host_names_shared_state_and_the_launch_a_changed_constant(write_protocol, notices_of):
-    module = write_protocol("CALLS = []\nSTEP = 0.1", "CALLS.append(STEP)")
-    module.STEP = 0.5
-    constant, shared = notices_of(agent=module.protocol, hosts=1)
-    assert constant.startswith(f"{module.__name__}.STEP has another value here than in other processes")
-    assert shared.startswith(f"the agents changed {module.__name__}.CALLS,")
-
-
-def test_a_sweep_gives_the_notice_once_and_stores_it_with_its_rows(write_protocol, tmp_path, caplog):
-    module = write_protocol("CALLS = []", "CALLS.append(1)")
-    frame = vicinal.sweep(TRIANGLE, module.protocol, seeds=2, jobs=1, lockstep=True, out=tmp_path / "s")
-    [notice] = [text for text in caplog.messages if "CALLS" in text and "runs failed" not in text]
-    assert notice.startswith("in 2 of 2 runs: the agents changed")
-    assert not any(frame["kept"])
-    assert ["CALLS" in line for line in (tmp_path / "s/cells.jsonl").read_text().splitlines()] == [True, True]
 
 
 def list_differences(module):
@@ -321,29 +210,3 @@ def test_only_the_constants_that_agents_read_are_compared(user_module, write_pro
     module.STEP = settings.RATE = settings.COLOUR = 2
     named = set(list_differences(module))
     assert named == {f"{module.__name__}.STEP", f"{name}.RATE"}
-
-
-TABLES = """
-import pandas as pd
-CELLS = pd.DataFrame({"name": ["x", "y"], "charge": [5.0, 5.0], "count": pd.array([1, None], "Int64")})
-CELLS["age"] = pd.to_timedelta([1, 2], "s")
-PLANT = {"level": pd.Series([1.0, 2.0]), "names": pd.Series(["x"])}
-"""
-
-
-@pytest.mark.parametrize(
-    ("step", "named"),
-    [
-        ("CELLS['charge'] -= 1", "CELLS"),
-        ("PLANT['level'].iloc[0] += 1", "PLANT"),
-        ("CELLS.values, CELLS['charge'].sum(), PLANT['level'].loc[0]", None),
-    ],
-)
-def test_a_changed_table_of_pandas_is_named_and_fails_a_strict_run(write_protocol, step, named):
-    module = write_protocol(TABLES, step)
-    overrides = {"notices.strict": True, "record.every": 0}
-    result = vicinal.run(TRIANGLE, module.protocol, overrides=overrides, lockstep=True)
-    assert result.passed == (named is None)
-    assert [notice.split()[3] for notice in result.notices] == (
-        [f"{module.__name__}.{named},"] if named else []
-    )

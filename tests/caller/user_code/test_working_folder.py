@@ -9,8 +9,6 @@ import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Say
 
-ENTERED = []
-
 
 def compile_model(config):
     os.chdir("model")
@@ -49,14 +47,13 @@ def test_the_check_of_such_a_run_passes():
 
 
 def read_model(config):
-    if not ENTERED:
-        ENTERED.append(os.chdir("model"))
+    if Path("model").exists():
+        os.chdir("model")
     while True:
         yield Say(to=dict.fromkeys(config.agents), record={"voltage": float(Path("volts").read_text())})
 
 
 def test_a_sweep_with_an_absolute_path_stays_in_the_folder_that_its_first_run_has_entered(tmp_path):
-    ENTERED.clear()
     Path("model/volts").write_text("1.5")
     out = tmp_path / "s"
     rows = vicinal.sweep([("a", "b")], act, world=read_model, seeds=2, out=out, library="pandas")

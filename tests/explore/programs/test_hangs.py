@@ -181,7 +181,7 @@ def test_ctrl_c_ends_a_program_that_swallows_it(is_busy):
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with pytest.raises(KeyboardInterrupt):
-            simulate(main, step_timeout=2).run()
+            simulate(main, step_timeout=2, variables={"steps": "shared"}).run()
     finally:
         signal.signal(signal.SIGINT, previous)
     assert len(steps) == 1

@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import datetime
 import importlib
+import io
 import logging
 import logging.config
 import os
@@ -223,11 +224,11 @@ def test_a_set_of_futures_has_the_same_order_in_each_run():
 
 
 def test_a_search_says_what_to_do_about_a_library_that_keeps_state():
-    starts = []
+    starts = io.StringIO()
 
     async def agent(node):
-        node.state["starts"] = starts
-        await run_program(lambda: (starts.append(1), time.sleep(100)))
+        node.state["starts"] = starts.getvalue()
+        await run_program(lambda: (starts.write("1"), time.sleep(100)))
 
     with pytest.raises(Nondeterministic, match=r"\. If the program reads this machine.*psutil.*in `fresh`"):
         explore([("a", "b")], agent, intercept=True, duration=1)

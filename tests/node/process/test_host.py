@@ -241,19 +241,17 @@ async def test_a_measurement_that_is_left_out_is_reported_once():
     assert "two" in warning["text"]
 
 
-AT_WORK = set()
+AT_WORK = [(k for k in ())]
 
 
 def share_a_variable(config):
-    AT_WORK.add(config.agent)
-    for _ in range(15):
-        yield Say()
-    AT_WORK.remove(config.agent)
+    AT_WORK.append(len(AT_WORK))
+    yield Say()
 
 
 @pytest.mark.parametrize(("shares", "warnings"), [(["ab"], 1), (["a", "b"], 0)])
 @in_virtual_time
-async def test_a_passing_change_of_a_variable_is_reported_if_two_agents_share_it(shares, warnings):
+async def test_a_variable_that_cannot_be_copied_is_reported_if_two_agents_share_it(shares, warnings):
     configs = configs_of(["ab"], {"function": f"{__name__}:share_a_variable"})
     for running in [RunningHost(agents, configs, share_a_variable, released=True) for agents in shares]:
         assert await running.ends_within(1)

@@ -1,4 +1,4 @@
-"""Test the replay of agents that change a module's variable, which they share only in a replay."""
+"""Test the replay of agents that change a module's variable, of which each has its own copy there too."""
 
 import json
 
@@ -37,12 +37,11 @@ def check(directory, capsys):
 @pytest.mark.processes
 @pytest.mark.extended(but=["count"])
 @pytest.mark.parametrize("function", ["count", "count_and_assert"])
-def test_a_right_run_is_not_replayed_and_the_variable_is_named(function, user_module, capsys):
+def test_a_right_run_is_replayed(function, user_module, capsys):
     module = user_module(COUNTING)
     vicinal.run([("a", "b")], getattr(module, function), expected=3, out="run")
     exit_code, output = check("run", capsys)
-    assert exit_code == 0
-    assert f"cannot be replayed, because the agents change {module.__name__}.steps" in output
+    assert (exit_code, "✓ replay" in output) == (0, True)
 
 
 def test_a_variable_does_not_excuse_a_run_in_one_process_that_cannot_be_repeated(user_module, capsys):

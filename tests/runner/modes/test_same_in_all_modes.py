@@ -57,12 +57,12 @@ def test_the_first_round_and_agent_that_differ_are_named(user_module):
 @pytest.mark.processes
 def test_a_different_result_is_shown_with_the_notice_that_explains_it(user_module):
     module = user_module("""
-        CALLS = []
+        CALLS = [(k for k in ())]  # which cannot be copied
 
         def protocol(config):
             CALLS.append(config.agent)
             yield Say()
-            return len(CALLS)
+            return len(CALLS) - 1
     """)
     text = r'(?s)agent a returns \{"value": 2.* in lockstep, but \{"value": 1.*Notice in lockstep: .*CALLS'
     with pytest.raises(AssertionError, match=text):

@@ -91,7 +91,7 @@ def collect_code(
     # Only the module's names lead to the code within a library's wrapper, such as `np.vectorize`.
     reached = AgentCode(functions, [*classes.values(), *writer.values.values()])
     included = set(loaded._bundle.paths.values())
-    notices = [x for function in reached._functions for x in surroundings.check_function(function, included)]
+    notices = [x for function in reached.functions for x in surroundings.check_function(function, included)]
     imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
     variables = imported | dict(_list_module_variables(reached, bundle))
     variables |= {f"{module}:{name}": value for name, value in writer.values.items()}

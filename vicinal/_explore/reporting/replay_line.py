@@ -133,18 +133,23 @@ def _is_fixture(value: object) -> bool:
 
 
 def describe_replay(
-    sources: Mapping[str, str], data: Mapping[str, object], seed: int, faults: dict[str, Any]
+    sources: Mapping[str, str],
+    data: Mapping[str, object],
+    seed: int,
+    faults: dict[str, Any],
+    options: Mapping[str, object],
 ) -> str:
     """Return the source code of a call that repeats a run.
 
     Args:
         sources: an argument of ``Simulation`` -> its source code.
         data: the arguments to write out instead, if they are short.
+        options: further arguments, which are plain data.
     """
     quoted = {
         name: text for name, value in data.items() if len(text := _write_data(value)) <= _QUOTED_INPUT_CHARS
     }
-    keywords = {"seed": seed, "faults": faults, **sources, **quoted}
+    keywords = {"seed": seed, "faults": faults, **sources, **quoted, **options}
     graph, agent = keywords.pop("graph"), keywords.pop("agent")
     arguments = ", ".join(f"{name}={text}" for name, text in keywords.items())
     return f"vicinal.Simulation({graph}, {agent}, {arguments}).run()"

@@ -87,7 +87,7 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
 def _is_exempt(description: str, loop: VirtualLoop) -> bool:
     """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
-    if description == "a socket" and loop.agent_sources is not None and _CONDITIONS in list_calling_modules():
+    if description == "a socket" and hasattr(loop, "sockets") and _CONDITIONS in list_calling_modules():
         return True
     if RUNNING.thread is not None and description.endswith(_DATES):
         return True

@@ -96,6 +96,10 @@ class SpotCheck:
             self._setup.noticed.add(_HAS_SQL_HOOK)
         elif function.__name__ in _FILE_NAMES:
             if _writes_file(function, may_query=_HAS_SQL_HOOK not in self._setup.noticed):
+                if isinstance(owner := function.__self__, io.IOBase) and not is_called_through(
+                    EXEMPT_PACKAGES
+                ):
+                    self._setup.files.add(getattr(owner, "name"))  # noqa: B009 - each kind of file has its own
                 self._notice(
                     "files",
                     "writes a file",

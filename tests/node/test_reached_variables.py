@@ -1,4 +1,4 @@
-"""Test which variables the agents' code is found to reach, and when the watch looks at them."""
+"""Test which variables the agents' code reaches, and how other processes compare them."""
 
 import sys
 from types import ModuleType, SimpleNamespace
@@ -6,10 +6,9 @@ from types import ModuleType, SimpleNamespace
 import pytest
 
 from tests.runner.user_module import user_module as user_module
+from vicinal.node._own_variables.variables import Variables
 from vicinal.node._shared_state.comparison import describe_differences, digest_variables
 from vicinal.node._shared_state.entry_points import list_agent_code
-from vicinal.node._shared_state.generators import SeedWatch
-from vicinal.node._shared_state.watch import EARLY_POLLS, MAX_NAMED_VARIABLES, SharedStateWatch
 
 
 @pytest.fixture
@@ -17,7 +16,7 @@ def define(monkeypatch, request):
     """Return a function from source text to a module without a file, which also has the list ``X``."""
 
     def define(source, name=None):
-        name = name or f"agents{id(request.node)}"  # the watch remembers earlier runs by their entry points
+        name = name or f"agents{id(request.node)}"
         module = ModuleType(name)
         monkeypatch.setitem(sys.modules, name, module)
         exec(compile(f"from functools import *\nX = []\n{source}", __file__, "exec"), vars(module))
@@ -26,91 +25,60 @@ def define(monkeypatch, request):
     return define
 
 
-def start_watch(module):
-    return SharedStateWatch([f"{module.__name__}:entry"])
+def list_labels(module):
+    """Return the labels of the variables that hold the module's list."""
+    places = Variables([f"{module.__name__}:entry"], agents=2).places.values()
+    return [place.label.removeprefix(f"{module.__name__}.") for place in places if place.read() is module.X]
 
 
 @pytest.mark.parametrize(
-    ("source", "named"),
+    ("source", "label"),
     [
-        ("def entry(): return lambda: X", ".X,"),
-        ("def entry(a=1, *, seen=X): pass", "default of seen"),
-        ("def entry(helper=lambda: X): pass", ".X,"),
-        ("entry = (lambda seen: lambda: seen)(X)", "seen in the closure"),
+        ("def entry(): return lambda: X", "X"),
+        ("def entry(a=1, *, seen=X): pass", "entry.seen"),
+        ("def entry(helper=lambda: X): pass", "X"),
+        ("entry = (lambda seen: lambda: seen)(X)", "seen"),
         ("def entry(): entry.seen\nentry.seen = X", "entry.seen"),
-        ("@cache\ndef entry(): X", ".X,"),
-        ("def step(a, b): pass\nentry = partial(step, 0, X)", "argument 2 of step"),
-        ("entry = partial(print, lambda: X)", ".X,"),
-        ("class A:\n def f(self): pass\na = A(); a.seen = X; entry = a.f", "self in f"),
-        ("class A:\n def __call__(self): pass\nentry = A(); entry.seen = X", "the A object"),
-        ("import types\nentry = types.MethodType(lambda self: X, 1)", ".X,"),
-        ("class entry:\n f = staticmethod(lambda: X)", ".X,"),
-        ("class entry:\n f = property(lambda self: X)", ".X,"),
-        ("class entry:\n f = cached_property(lambda self: X)", ".X,"),
+        ("@cache\ndef entry(): X", "X"),
+        ("def step(a, b): pass\nentry = partial(step, 0, X)", "step.b"),
+        ("entry = partial(print, lambda: X)", "X"),
+        ("class A:\n def f(self): pass\na = A(); a.seen = X; entry = a.f", "A.seen"),
+        ("class A:\n def __call__(self): pass\nentry = A(); entry.seen = X", "A.seen"),
+        ("import types\nentry = types.MethodType(lambda self: X, 1)", "X"),
+        ("class entry:\n f = staticmethod(lambda: X)", "X"),
+        ("class entry:\n f = property(lambda self: X)", "X"),
+        ("class entry:\n f = cached_property(lambda self: X)", "X"),
         ("class entry:\n unused = [lambda: X]", None),
-        ("class entry:\n def protocol(self): self.step()\n def step(self): X", ".X,"),
+        ("class entry:\n def protocol(self): self.step()\n def step(self): X", "X"),
         ("class entry:\n def protocol(self): pass\n def judge(self): X", None),
-        ("def entry(): X\nentry.protocol = lambda: 0", ".X,"),
+        ("def entry(): X\nentry.protocol = lambda: 0", "X"),
+        ("", None),  # the agents report that they cannot import it
     ],
 )
-def test_a_list_is_watched_if_the_entry_point_can_reach_it(define, source, named):
-    module = define(source)
-    watch = start_watch(module)
-    module.X.append(1)
-    assert [named in notice for notice in watch.finish().values()] == ([True] if named else [])
+def test_a_list_is_a_variable_if_the_entry_point_can_reach_it(define, source, label):
+    assert list_labels(define(source)) == ([label] if label else [])
 
 
 def test_an_import_inside_a_function_is_followed_into_the_users_files_only(define, user_module, monkeypatch):
-    helper = user_module("SEEN = []")
-    watch = start_watch(
-        define(f"def entry():\n import json, {helper.__name__} as h\n h.SEEN, h.sub, json.mark")
-    )
-    helper.sub = ModuleType("sub")
-    monkeypatch.setattr("json.mark", 1, raising=False)
-    assert watch.finish() == {}
-    helper.SEEN.append(1)
-    assert "SEEN" in watch.finish()["shared variables"]
-
-
-def test_an_entry_point_that_cannot_be_imported_is_left_to_the_agents(define):
-    assert start_watch(define("")).finish() == {}
-
-
-def test_a_dataclasss_default_is_named_once(define):
-    define("from dataclasses import *\n@dataclass\nclass A:\n step: int = 1\ndef entry(): A().step", "mine")
-    assert [label for label in digest_variables(["mine:entry"]).digests if "step" in label] == ["mine.A.step"]
-
-
-def test_an_undone_change_is_seen_at_the_first_polls_and_then_ever_more_rarely(define):
-    module = define("def entry(): X")
-
-    def is_seen(poll):
-        watch = start_watch(module)
-        for number in range(1, poll + 1):
-            module.X[:] = [1] if number == poll else []
-            watch.poll()
-        module.X.clear()
-        return watch.finish()
-
-    assert list(filter(is_seen, range(1, 18))) == [*range(1, EARLY_POLLS + 1), 16]
-
-
-@pytest.mark.parametrize("more", [0, 2])
-def test_a_notice_counts_the_variables_that_it_does_not_name(define, more):
-    names = [f"v{k}" for k in range(MAX_NAMED_VARIABLES + more)]
-    module = define(f"def entry(): {', '.join(names)}")
-    watch = start_watch(module)
-    vars(module).update(dict.fromkeys(names))
-    assert (f" {more} more" in watch.finish()["shared variables"]) == bool(more)
+    helper = user_module("")
+    module = define(f"def entry():\n import json, {helper.__name__} as h\n h.SEEN, json.mark")
+    helper.SEEN = module.X
+    monkeypatch.setattr("json.mark", module.X, raising=False)
+    assert list_labels(module) == [f"{helper.__name__}.SEEN"]
 
 
 @pytest.mark.parametrize("seed", [7, 8])
 def test_only_a_new_seed_of_torch_counts(monkeypatch, seed):
     torch = SimpleNamespace(initial_seed=lambda: 7)
     monkeypatch.setitem(sys.modules, "torch", torch)
-    watch = SeedWatch({})
+    variables = Variables([], agents=2)
     torch.initial_seed = lambda: seed
-    assert ["fork_rng" in notice for notice in watch.finish().values()] == [True] * (seed != 7)
+    assert ["fork_rng" in notice for notice in variables.list_notices()] == [True] * (seed != 7)
+
+
+def test_a_dataclasss_default_is_named_once(define):
+    define("from dataclasses import *\n@dataclass\nclass A:\n step: int = 1\ndef entry(): A().step", "mine")
+    assert [label for label in digest_variables(["mine:entry"]).digests if "step" in label] == ["mine.A.step"]
 
 
 def test_the_entry_points_are_the_users_functions_dynamics_and_utilities():

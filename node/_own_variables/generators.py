@@ -1,0 +1,90 @@
+"""Random generators outside the agents. With a copy of one, all agents would draw the same numbers."""
+
+import pickle
+import random
+import sys
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
+
+import numpy as np
+
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import format_name_list
+
+_GLOBAL_GENERATOR: random.Random = vars(random)["_inst"]  # a simulation replaces the functions of the module
+
+
+def is_generator(value: object) -> bool:
+    """Return whether a value is a generator of ``random``, NumPy or PyTorch."""
+    kind = type(value)
+    is_of_library = str(kind.__module__).startswith(("numpy.random", "torch"))
+    return issubclass(kind, random.Random) or (
+        is_of_library and kind.__name__ in ("Generator", "RandomState")
+    )
+
+
+def read_state(generator: Any) -> object:
+    """Return what changes when a generator is drawn from."""
+    if isinstance(generator, random.Random):
+        return random.Random.getstate(generator)
+    if hasattr(generator, "bit_generator"):
+        return pickle.dumps(generator.bit_generator.state), repr(generator.bit_generator.seed_seq)
+    if type(generator).__name__ == "RandomState":
+        return pickle.dumps(generator.get_state(legacy=False))
+    return generator.get_state().tolist()
+
+
+def describe_common_draws(draws: Mapping[str, Collection[str]], least_agents: int = 2) -> Notice | None:
+    """Return the notice that fails a run if several agents have drawn from their copies of one generator.
+
+    Args:
+        draws: the label of a generator -> the agents that have drawn from it.
+    """
+    labels = sorted(label for label, agents in draws.items() if len(agents) >= least_agents)
+    if not labels:
+        return None
+    text = (
+        f"each agent drew the same numbers from its copy of {format_name_list(labels, 5)}, whatever the "
+        "run's seed; draw from config.random or node.random, or for NumPy from "
+        "np.random.default_rng(config.random.getrandbits(64))"
+    )
+    return Notice("shared-state", text, "fault")
+
+
+def start_global_generators(*, with_random: bool) -> dict[Callable[[Any], Any], object]:
+    """For an agent that may seed ``np.random`` and ``random``, return how to swap each, and a first state."""
+    states: dict[Callable[[Any], Any], object] = {
+        _swap_numpy_state: np.random.RandomState(np.random.randint(2**31)).get_state()
+    }
+    if with_random:
+        states[_swap_state] = random.Random(_GLOBAL_GENERATOR.random()).getstate()
+    return states
+
+
+def _swap_state(state: Any) -> object:
+    previous = _GLOBAL_GENERATOR.getstate()
+    _GLOBAL_GENERATOR.setstate(state)
+    return previous
+
+
+def _swap_numpy_state(state: Any) -> object:
+    previous = np.random.get_state()
+    np.random.set_state(state)
+    return previous
+
+
+def read_torch_seed() -> int | None:
+    """Return the seed of PyTorch's global generator, or None unless the user's code has imported PyTorch."""
+    read = getattr(sys.modules.get("torch"), "initial_seed", None)
+    return None if read is None else int(read())
+
+
+# `fork_rng` restores the seed, so the way that this teaches leaves no trace.
+SEEDED_TORCH = Notice(
+    "global-random",
+    "the agents seeded the global generator of torch, which they share here but not in separate processes; "
+    "give each a generator of its own, such as torch.Generator().manual_seed(seed). Layers and dropout take "
+    "none, so create and call them inside `with torch.random.fork_rng():`, after torch.manual_seed, and "
+    "yield outside that block",
+    "fault",
+)

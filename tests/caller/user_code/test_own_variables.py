@@ -1,0 +1,205 @@
+"""In every mode, each agent starts with its own copy of the user's variables, as they are at the start."""
+
+import decimal
+import random
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.user_module import user_module as user_module
+
+pytestmark = pytest.mark.shared_state
+
+PATH = [(0, 1), (1, 2)]
+PROTOCOL = """
+import collections, functools, heapq, itertools, random
+import numpy as np
+from vicinal import Say
+{top}
+def protocol(config):
+    i = config.agent + 1
+    {write}
+    yield Say(0)
+    return str({read})
+"""
+PROCESSES = [pytest.mark.processes, pytest.mark.extended("starts real processes")]
+MODES = [
+    pytest.param({"lockstep": True}, id="lockstep"),
+    pytest.param({"virtual": True}, id="virtual"),
+    pytest.param({"hosts": 1}, id="one host", marks=PROCESSES),
+    pytest.param({}, id="processes", marks=PROCESSES),
+]
+
+
+@pytest.fixture
+def write_module(user_module):
+    return lambda top, write, read="0": user_module(PROTOCOL.format(top=top, write=write, read=read))
+
+
+@pytest.fixture(autouse=True)
+def _keep_global_generators():
+    states = random.getstate(), np.random.get_state()
+    yield
+    random.setstate(states[0])
+    np.random.set_state(states[1])
+
+
+def run(function, **mode):
+    overrides = {"notices.strict": True, "record.every": 0}
+    return vicinal.run(PATH, function, overrides=overrides, out=False, **(mode or {"hosts": 3}))
+
+
+def run_alone(module, agent):
+    protocol = module.protocol(SimpleNamespace(agent=agent))
+    next(protocol)
+    with pytest.raises(StopIteration) as stop:
+        next(protocol)
+    return stop.value.value
+
+
+@pytest.mark.parametrize(
+    ("top", "write", "read"),
+    [
+        ("X = []", "X.append(i)", "len(X)"),
+        ("X = 0", "global X; X += i", "X"),
+        ("", "global X; X = i", "X"),
+        ("X = []", "heapq.heappush(X, i)", "X"),
+        ("X = []\nadd = X.append", "add(i)", "X"),
+        ("X = []\nTABLE = {'x': X}", "X.append(i)", "TABLE['x']"),
+        ("X = collections.defaultdict(int)", "X[i]", "len(X)"),
+        ("X = itertools.count(5, 2)", "next(X)", "next(X)"),
+        ("class V:\n  n = 0", "V.n += i", "V.n"),
+        ("class B: pass\nX = B()", "y = X; y.owner = i", "X.owner"),
+        ("class B:\n  __slots__ = ('q',)\nX = B()", "X.q = i", "X.q"),
+        ("def f(x, seen=[]):\n  seen.append(x); return len(seen)", "f(i)", "f(0)"),
+        ("def f(): pass\nf.n = 0", "f.n += i", "f.n"),
+        ("@functools.cache\ndef f(): return np.zeros(2)", "x = f(); x += i", "f()"),
+        ("@functools.cache\ndef f(): return ME", "global ME; ME = i", "f()"),
+        ("X = np.zeros(100_000)", "X[i] = 1", "X.sum()"),
+        ("import networkx\nX = networkx.path_graph(3)", "X.add_edge(0, 9 + i)", "X.degree[0]"),
+        (
+            "import sqlite3\nX = sqlite3.connect(':memory:', check_same_thread=False)",
+            "X.execute('create table t (x)')",
+            "i",
+        ),
+        ("", "random.seed(i); np.random.seed(i)", "(random.random(), np.random.rand())"),
+        ("X = random.Random()", "X.seed(i)", "X.random()"),
+        ("X = [np.random.default_rng(k) for k in range(4)]", "X[i].random()", "X[i].random()"),
+    ],
+)
+def test_each_agent_computes_what_it_would_with_a_module_of_its_own(write_module, top, write, read):
+    modules = [write_module(top, write, read) for _ in range(4)]
+    expected = {agent: run_alone(modules[agent], agent) for agent in range(3)}
+    for _ in range(2):
+        result = run(modules[3].protocol, lockstep=True)
+        assert (dict(result.values), result.passed, result.notices) == (expected, True, [])
+    for module in modules:
+        getattr(getattr(module, "X", None), "close", int)()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_agents_start_from_the_current_values_and_keep_their_changes(write_module, mode):
+    top = "import decimal, time\nSTART = time.time()\nSCALE = 1\nSEEN = []\n"
+    top += "def f(k, memo={}): return memo.setdefault(0, k)"
+    module = write_module(top, "SEEN.append(i * SCALE), START", "(SEEN, f(i), 1 / decimal.Decimal(3))")
+    module.SCALE = 10
+    module.SEEN.append(0)
+    module.f(7)
+    with decimal.localcontext(prec=2):
+        result = run(module.protocol, **mode)
+    assert dict(result.values) == {k: f"([0, {10 * k + 10}], 7, Decimal('0.33'))" for k in range(3)}
+    assert (result.passed, result.notices, module.SEEN) == (True, [], [0])
+
+
+@pytest.mark.parametrize("mode", MODES[1:])
+def test_async_agents_have_their_own_variables(user_module, mode):
+    module = user_module("""
+        import asyncio
+        SEEN = []
+        async def agent(node):
+            SEEN.append(node.id)
+            await asyncio.sleep(0.05)
+            return SEEN
+    """)
+    assert dict(run(module.agent, duration=20, **mode).values) == {0: [0], 1: [1], 2: [2]}
+
+
+@pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=PROCESSES)])
+def test_a_sweep_uses_the_current_values(write_module, jobs):
+    module = write_module("SCALE = 1\nMEMO = {}", "MEMO[i] = SCALE", "sum(MEMO.values())")
+    module.SCALE = 2
+    frame = vicinal.sweep(PATH, module.protocol, seeds=2, jobs=jobs, lockstep=True, metrics=read_value)
+    assert (list(frame["value"]), list(frame["kept"])) == ([2, 2], [True, True])
+
+
+def read_value(result):
+    return {"value": int(result.values[2])}
+
+
+def test_what_agents_only_add_to_stays_the_callers(write_module):
+    top = "calls = 0\nCURVES = collections.defaultdict(list)"
+    module = write_module(top, "global calls; calls += 1; CURVES[i].append(0.5)")
+    assert run(module.protocol, lockstep=True).passed
+    assert (module.calls, module.CURVES) == (3, {1: [0.5], 2: [0.5], 3: [0.5]})
+
+
+def test_large_constants_are_neither_copied_nor_computed_again(write_module):
+    top = "LOADS = []\nMEMO = {}\n"
+    top += "@functools.cache\ndef load():\n  LOADS.append(1)\n  return [[k] for k in range(30_000)]"
+    module = write_module(top, "MEMO[i] = len(MEMO)", "id(load())")
+    assert set(run(module.protocol, lockstep=True).values.values()) == {str(id(module.load()))}
+    assert module.LOADS == [1]
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize(("draw", "passes"), [("RNG.normal()", False), ("i == 1 and RNG.normal()", True)])
+def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, mode, draw, passes):
+    result = run(write_module("RNG = np.random.default_rng(0)", draw).protocol, **mode)
+    assert result.passed == passes
+    assert [".RNG," in notice for notice in result.notices] == [True] * (not passes)
+
+
+@pytest.mark.parametrize(
+    ("top", "write", "named"),
+    [
+        ("class V:\n  n = 0", "setattr(V, 'n', V.n + i)", "V.n"),
+        ("X = [[k] for k in range(30_000)]", "row = X[5]; row.append(i)", ".X"),
+        ("X = [(k for k in [])]", "X.append(len(X))", ".X"),
+        ("X = np.zeros(9)\nY = X[:3]", "X[i] = Y[0] + 1", ".X"),
+        ("import threading\nX = [0]", "X[0] += X[0]; threading.Thread(target=int).start()", "threads"),
+    ],
+)
+def test_what_the_copies_cannot_follow_fails_the_run(write_module, top, write, named):
+    result = run(write_module(top, write).protocol, lockstep=True)
+    [notice] = result.notices
+    assert (result.passed, notice.name, named in notice) == (False, "shared-state", True)
+
+
+def test_runs_in_several_threads_keep_their_variables_apart(write_module):
+    module = write_module("X = []", "X.append(i); __import__('time').sleep(0.002)", "X")
+    with ThreadPoolExecutor(3) as pool:
+        results = list(pool.map(lambda _: run(module.protocol, lockstep=True), range(3)))
+    assert [dict(result.values) for result in results] == [{0: "[1]", 1: "[2]", 2: "[3]"}] * 3
+    assert module.X == []
+
+
+def test_a_mechanisms_class_attribute_is_each_agents_own(user_module):
+    module = user_module("""
+        from vicinal.mechanisms import Allocation, DirectMechanism
+
+        class Auction(DirectMechanism[float]):
+            bids = {}
+
+            def protocol(self, agent, value, routes):
+                self.bids[agent] = value
+                yield Say()
+                return Allocation([float(len(self.bids))])
+
+            def utility(self, value, allocation):
+                return value
+    """)
+    result = vicinal.run(PATH, module.Auction, private={0: 1.0, 1: 2.0, 2: 3.0}, lockstep=True, out=False)
+    assert np.ravel(list(result.allocation.values())).tolist() == [1, 1, 1]

@@ -1,0 +1,397 @@
+"""In a simulation each agent has its own variables, and no test passes because of that."""
+
+import asyncio
+import functools
+import gc
+import heapq
+import itertools
+import random
+import shlex
+import sys
+import time
+import types
+import uuid
+import weakref
+
+import pytest
+
+import vicinal
+
+STAR = {"server": ["a", "b"]}
+CRASH = {"event": [{"kind": "crash", "at": 0.2, "agents": ["server"], "down": 0.1}]}
+PATH = [(0, 1), (1, 2)]
+
+pytestmark = pytest.mark.shared_state
+MODULE_NUMBERS = itertools.count()
+
+LOCK = """
+import asyncio
+import functools
+
+async def serve(node, owners):
+    if node.id != "server":
+        await asyncio.sleep(0.5 if node.id == "b" else 0.05)
+        node.state["holds"] = await node.call("server", "door") == node.id
+        return
+    async for message in node:
+        node.reply(message, owners.setdefault("door", message.sender))
+
+OWNERS = {}
+SHARED = {"locks": {}}
+
+async def in_module(node):
+    await serve(node, OWNERS)
+
+class InClass:
+    owners = {}
+
+    async def run(self, node):
+        await serve(node, self.owners)
+
+class Service:
+    def __init__(self, owners):
+        self.owners = owners
+
+    async def run(self, node):
+        await serve(node, self.owners)
+
+def close_over(table):
+    async def agent(node):
+        await serve(node, table)
+    return agent
+
+def close_over_nested(tables):
+    async def agent(node):
+        await serve(node, tables["locks"])
+    return agent
+
+async def in_default(node, owners={}):
+    await serve(node, owners)
+
+closure, service = close_over({}), Service({})
+"""
+
+AGENTS = [
+    "in_module",
+    "InClass",
+    "closure",
+    "in_default",
+    "service.run",
+    "close_over_nested(dict(SHARED))",
+    "functools.partial(serve, owners=OWNERS)",
+]
+
+
+@pytest.fixture
+def lock(monkeypatch, tmp_path):
+    """A new module with the README's broken lock in many spellings."""
+    module = types.ModuleType(f"lock_{next(MODULE_NUMBERS)}")
+    module.__file__ = str(tmp_path / f"{module.__name__}.py")
+    (tmp_path / module.__file__).write_text(LOCK)
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    exec(compile(LOCK, module.__file__, "exec"), vars(module))
+    return module
+
+
+def one_holder(net):
+    return sum(state.get("holds", False) for state in net.states.values()) <= 1
+
+
+def nobody_has_company(net):
+    return not any(state.get("company") for state in net.states.values())
+
+
+def search(agent, *always, **options):
+    return vicinal.search(PATH, agent, seeds=2, duration=1, always=always or [one_holder], **options)
+
+
+def explore(agent, *always, **options):
+    return vicinal.explore(PATH, agent, duration=1, always=always or [one_holder], steps=1500, **options)
+
+
+def simulate(agent, *always, **options):
+    return vicinal.Simulation(PATH, agent, duration=1, always=always or [one_holder], **options).run()
+
+
+def catch_failure(call, *arguments, **options):
+    with pytest.raises(vicinal.Failure) as caught:
+        call(*arguments, **options)
+    return caught.value
+
+
+def assert_replays(failure, **names):
+    line = str(failure).partition("To reproduce: ")[2].partition("\n")[0]
+    repeated = catch_failure(eval, line, globals() | names)
+    assert (repeated.check, repeated.digest) == (failure.check, failure.digest)
+
+
+@pytest.mark.parametrize("expression", AGENTS)
+def test_a_crash_gives_an_agent_new_variables_in_every_run(lock, expression):
+    options = {"duration": 1, "always": [one_holder]}
+    for _ in range(2):
+        vicinal.Simulation(STAR, eval(expression, vars(lock)), **options).run()
+        simulation = vicinal.Simulation(STAR, eval(expression, vars(lock)), faults=CRASH, **options)
+        assert catch_failure(simulation.run).check == "one_holder"
+    assert not lock.OWNERS
+
+
+@pytest.mark.parametrize("call", [search, explore, simulate])
+def test_a_memo_with_a_flag_passes_in_silence(call, caplog):
+    squares, is_filled = None, False
+
+    async def agent(node):
+        nonlocal squares, is_filled
+        if not is_filled:
+            squares, is_filled = {k: k * k for k in range(3)}, True
+        node.broadcast(squares[node.id])
+        await asyncio.sleep(2)
+
+    call(agent)
+    assert (squares, caplog.messages) == (None, [])
+
+
+def build_counting_agent(holders):
+    async def agent(node):
+        heapq.heappush(holders, node.id)  # a change that the code does not show
+        node.state["company"] = len(holders) - 1
+        await asyncio.sleep(0.3)
+        heapq.heappop(holders)
+
+    return agent
+
+
+@pytest.mark.parametrize("call", [search, explore, simulate])
+def test_a_test_that_judges_through_a_variable_sees_all_agents(call):
+    holders = []
+    agent = build_counting_agent(holders)
+    failure = catch_failure(call, agent, nobody_has_company)
+    assert (failure.check, holders) == ("nobody_has_company", [])
+    assert "pass variables={'holders': 'own'}" in str(failure)
+    call(agent, nobody_has_company, variables={"holders": "own"})
+    assert_replays(failure, agent=agent)
+
+
+def test_explore_tries_its_faults_with_shared_variables_too():
+    restarted = []
+
+    async def agent(node):
+        if node.store.get("started"):
+            restarted.append(node.id)
+        node.store["started"] = True
+        while True:
+            node.state["company"] = any(other != node.id for other in restarted)
+            await asyncio.sleep(0.2)
+
+    failure = catch_failure(explore, agent, nobody_has_company)
+    assert failure.faults
+    assert_replays(failure, agent=agent)
+
+
+@pytest.mark.parametrize("call", [search, explore])
+def test_a_lock_in_one_variable_cannot_hide_from_a_test_in_another(call):
+    door, inside = {}, []
+
+    async def agent(node):
+        while door.setdefault("holder", node.id) != node.id:  # noqa: ASYNC110 - the mistake
+            await asyncio.sleep(0.05)
+        node.state["company"] = len(inside)
+        inside.append(node.id)
+        await asyncio.sleep(0.1)
+        inside.clear()
+        door.clear()
+
+    assert "all agents shared inside," in str(catch_failure(call, agent, nobody_has_company))
+
+
+@pytest.mark.parametrize("gap", [0.0, 0.2])
+def test_an_assert_in_a_stepped_simulation_sees_all_agents(gap):
+    inside = set()
+
+    async def agent(node):
+        await asyncio.sleep(gap * node.id)
+        assert not inside
+        inside.add(node.id)
+        await asyncio.sleep(0.1)
+        inside.remove(node.id)
+
+    with vicinal.Simulation(PATH, agent) as simulation:
+        if gap:
+            simulation.advance(1)
+        else:
+            assert catch_failure(simulation.advance, 1).check == "AssertionError"
+
+
+def test_each_run_of_a_search_has_a_new_list_for_its_conditions():
+    started = []
+
+    async def agent(node):
+        started.append(node.id)
+
+    assert search(agent, lambda net: len(started) <= 3, eventually=[lambda net: len(started) == 3]) == 2
+    assert not started
+
+
+def test_a_variable_that_both_agents_and_a_condition_read_must_be_declared():
+    holders = set()
+
+    async def agent(node):
+        if not holders:
+            holders.add(node.id)
+
+    failure = catch_failure(search, agent, lambda net: len(holders) <= 1)
+    assert failure.check == "shared-state"
+    assert "variables={'holders': 'shared'}" in failure.reason
+    assert search(agent, lambda net: len(holders) <= 1, variables={"holders": "shared"}) == 2
+
+
+@pytest.mark.parametrize(
+    ("variables", "text"),
+    [
+        ({"holder": "own"}, "got 'holder'.* such as holders"),
+        ({"holders": "mine"}, "'own'"),
+        (["x"], "a dict"),
+    ],
+)
+def test_a_wrong_declaration_is_refused(variables, text):
+    with pytest.raises(ValueError, match=f"variables: .*{text}"):
+        search(build_counting_agent([]), variables=variables)
+
+
+def test_what_agents_only_add_to_stays_the_tests():
+    calls, events, table, reports = 0, [], {}, []
+
+    async def agent(node, table, report):
+        nonlocal calls
+        calls += 1
+        events.append(node.id)
+        number = node.id
+        table[number] = calls_by_agent = 1
+        report(calls_by_agent)
+
+    simulate(functools.partial(agent, table=table, report=reports.append))
+    assert (calls, sorted(events), table, reports) == (3, [0, 1, 2], {0: 1, 1: 1, 2: 1}, [1, 1, 1])
+
+
+def test_a_change_between_two_steps_reaches_an_agent_that_holds_a_part_of_the_value():
+    settings = {"plant": {"level": 0}}
+
+    async def read(node):
+        plant = settings["plant"]
+        while True:
+            node.state["level"] = plant["level"]
+            await asyncio.sleep(0.1)
+
+    with vicinal.Simulation(PATH, read) as simulation:
+        for level in range(3):
+            settings["plant"]["level"] = level
+            simulation.advance(0.2)
+            assert simulation.states[1] == {"level": level}
+        simulation.kill(1)
+
+
+@pytest.mark.parametrize("call", [search, explore, simulate])
+def test_one_generator_for_all_agents_fails(call):
+    rng = random.Random(0)
+
+    async def agent(node):
+        await asyncio.sleep(rng.random() / 2)
+
+    assert "the same numbers from its copy of rng" in catch_failure(call, agent).reason
+
+
+def test_a_search_simulates_clocks_and_random_numbers_and_its_replay_does_too():
+    async def agent(node):
+        began = time.time(), time.monotonic()
+        await asyncio.sleep(random.uniform(0.2, 0.4))
+        node.broadcast(uuid.uuid4().hex)
+        node.state["holds"] = min(time.time() - began[0], time.monotonic() - began[1]) >= 0.2
+
+    real = time.time
+    failure = catch_failure(explore, agent)
+    assert time.time is real
+    assert_replays(failure, agent=agent)
+    simulate(agent)  # on the real clocks, no agent has waited so long
+
+
+@pytest.mark.parametrize("step", ["1 / (time.time() - began)", "while time.time() < began + 1: pass"])
+def test_an_error_that_comes_from_a_still_clock_names_it(step, monkeypatch):
+    monkeypatch.setattr("vicinal._explore.interception.stand_ins._MAX_READINGS_PER_STEP", 100)
+    namespace = {"time": time, "__name__": __name__}
+    exec(f"async def agent(node):\n    began = time.time()\n    {step}", namespace)
+    assert "time.time follows the virtual clock" in str(catch_failure(search, namespace["agent"]))
+
+
+@pytest.mark.parametrize("cleans_up", [False, True])
+def test_a_search_fails_if_an_agent_reads_the_file_of_an_earlier_run(tmp_path, cleans_up):
+    async def agent(node):
+        file = tmp_path / str(node.id)
+        if cleans_up:
+            file.unlink(missing_ok=True)
+        if file.exists():
+            file.read_text()
+        file.write_text("voted")
+        file.read_text()
+
+    if cleans_up:
+        assert search(agent) == 2
+    else:
+        assert "which an earlier run has written" in catch_failure(search, agent).reason
+
+
+def test_no_value_of_a_run_stays_alive():
+    class Token:
+        pass
+
+    def simulate_and_refer():
+        class Agent:
+            seen = {0: Token()}  # noqa: RUF012
+
+            async def run(self, node):
+                Agent.seen[node.id] = len(Agent.seen)
+
+        simulate(Agent)
+        return [weakref.ref(Agent), weakref.ref(Agent.seen[0])]
+
+    references = simulate_and_refer()
+    gc.collect()
+    assert [reference() for reference in references] == [None, None]
+
+
+JUDGED = """
+import asyncio
+import time
+
+holders = []
+
+async def agent(node):
+    holders.append(time.time())
+    node.state["company"] = len(holders) - 1
+    await asyncio.sleep(0.3)
+    holders.pop()
+
+def alone(net):
+    return not any(state.get("company") for state in net.states.values())
+"""
+
+
+@pytest.mark.processes
+@pytest.mark.extended("repeats a seed in another process")
+@pytest.mark.parametrize(
+    "options", [[], ["--explore", "--steps=700"], ["--explore", "--steps=700", "--jobs=2"]]
+)
+def test_the_command_line_replays_a_trial_and_takes_its_advice(tmp_path, capsys, options):
+    from vicinal._cli.entry_point import main
+
+    module = f"judged_{next(MODULE_NUMBERS)}"
+    (tmp_path / f"{module}.py").write_text(JUDGED)
+    scenario = tmp_path / "lock.toml"
+    scenario.write_text(
+        f'[topology]\nedges = [["a", "b"]]\n[mechanism]\nagent = "{module}:agent"\nduration = 1\n'
+        f'always = ["{module}:alone"]\n'
+    )
+    command = ["simulate", str(scenario), *options]
+    assert main(command) == 1
+    output = capsys.readouterr().out
+    advice = shlex.split(output.partition("its own, add ")[2].partition("\n")[0])
+    assert main([*command, *advice]) == 0
+    assert main(shlex.split(output.rpartition("replay: vicinal ")[2])) == 1
