@@ -86,7 +86,9 @@ async def with_tasks(node: Node) -> Amount:
 
 
 async def with_eager_factory(node: Node) -> Amount:
-    asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
+    loop = asyncio.get_running_loop()
+    earlier_factory = loop.get_task_factory()
+    loop.set_task_factory(asyncio.eager_task_factory)
     begun = []
 
     async def begin() -> Amount:
@@ -95,6 +97,12 @@ async def with_eager_factory(node: Node) -> Amount:
 
     task = asyncio.create_task(begin())
     assert begun, "an eager task runs at once"
+    loop.set_task_factory(earlier_factory)
+
+    async def nothing() -> None:
+        pass
+
+    assert not asyncio.create_task(nothing()).done(), "later tasks wait for their turn"
     return await task
 
 
