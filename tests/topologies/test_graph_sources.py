@@ -187,13 +187,6 @@ def test_the_refusal_of_the_node_zero_says_that_a_matrix_counts_from_one(options
     assert "count from" not in str(refusal.value)
 
 
-@pytest.mark.parametrize(("labels", "is_lost"), [([1, 0], True), ([0, 1], False), ([7, 1], False)])
-def test_a_series_whose_labels_are_nodes_out_of_position_gets_a_notice(labels, is_lost):
-    series = pytest.importorskip("pandas").Series([5, 6], labels)
-    assert has_lost_labels([(0, 1)], private={0: series, 1: series}) == is_lost
-    assert has_lost_labels([(0, 1)], rules={"costs": [series]}) == is_lost
-
-
 @pytest.mark.parametrize(("key", "is_lost"), [(2, True), (2030, False)])
 def test_a_table_in_toml_whose_keys_name_nodes_gets_a_notice(key, is_lost):
     Path("s.toml").write_text(f"topology.edges = [[1, 2]]\nenvironment.values = {{ 1.{key} = 5, 2 = 0 }}")

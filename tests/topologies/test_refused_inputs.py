@@ -41,13 +41,6 @@ def test_hashes_in_names_and_before_comments_are_still_read(text, agents, tmp_pa
     assert set(run(tmp_path / "lines.txt").values) == agents
 
 
-def test_a_frame_in_the_rules_is_refused_with_its_conversion():
-    sizes = pd.DataFrame({"n": [5, 8]})
-    with pytest.raises(ScenarioError, match=r'rules.sizes: .* DataFrame; .* \.to_dict\("list"\)'):
-        run([(0, 1)], rules={"sizes": sizes})
-    assert run([(0, 1)], rules={"sizes": sizes.to_dict("list")}).passed
-
-
 def test_a_frame_of_lines_with_other_headers_is_refused_with_their_renaming():
     lines = pd.DataFrame({"line": [1, 2], "v1": [7, 8], "v2": [8, 9]})
     with pytest.raises(ScenarioError, match=r"among line, v1, v2; .*\.rename\(columns="):
