@@ -203,7 +203,8 @@ class _MqttStreamProtocol(asyncio.Protocol):
         """Send CONNECT or SUBSCRIBE, and return the answer's codes, or None if the connection ends first."""
         if self.lost is not None:
             return None
-        answer = self._answers[packet_id] = self._loop.create_future()
+        answer: asyncio.Future[bytes | None] = self._loop.create_future()
+        self._answers[packet_id] = answer
         try:
             self._write_control_packet(packet)
             return await answer

@@ -48,7 +48,7 @@ def draw_presence(
     is_absent[np.isin(agents, list(find_departed_agents(run.result)))] = True
     centres = np.asarray(run.locate(rounds), float)
     borders = np.concatenate([centres[:1], (centres[:-1] + centres[1:]) / 2, centres[-1:]])
-    colours = ListedColormap([(0.0, 0.0, 0.0, 0.0), adapt_colour(GREY)])
+    colours = ListedColormap(["none", adapt_colour(GREY)])
     rows = np.arange(len(agents) + 1) - 0.5
     axes.pcolormesh(borders, rows, is_absent, cmap=colours, vmin=0, vmax=1, rasterized=True)
     axes.set_ylim(rows[-1], rows[0])

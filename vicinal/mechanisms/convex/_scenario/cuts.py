@@ -40,13 +40,15 @@ class _Grid:
     origin: int = 0
 
     def round_down(self, times: ArrayLike) -> Array:
+        times = np.asarray(times)
         inner = self._floor(np.minimum(times, self.span - self.step // 2))
-        return np.where(np.greater_equal(times, self.span), self.span, inner * (2 * inner >= self.step))
+        return np.where(times >= self.span, self.span, inner * (2 * inner >= self.step))
 
     def round_up(self, times: ArrayLike) -> Array:
+        times = np.asarray(times)
         inner = self._floor(np.maximum(times, self.step // 2) + self.step - 1)
         is_last = 2 * (self.span - inner) < self.step
-        return np.where(np.less_equal(times, 0), 0, np.where(is_last, self.span, inner))
+        return np.where(times <= 0, 0, np.where(is_last, self.span, inner))
 
     def round_to_nearest(self, times: Array) -> Array:
         before, after = self.round_down(times), self.round_up(times)
@@ -138,7 +140,7 @@ class TimedInputs:
 
 
 def _to_offsets(unix_times: ArrayLike, whole: Periods) -> Array:
-    return np.asarray(np.rint(1000 * np.subtract(unix_times, whole.edge(0))).astype(np.int64))
+    return np.asarray(np.rint(1000 * (np.asarray(unix_times) - whole.edge(0))).astype(np.int64))
 
 
 def _choose_grid(whole: Periods, leader: TimeSeries | None, rows: Mapping[str, Array]) -> _Grid:

@@ -79,7 +79,8 @@ class _PriceBracket:
         near, far = self.near, self.far
         if near is None:
             half = CANDIDATES_PER_BATCH // 2
-            return np.arange(-half, half + 1.0) * (self.unit / 8.0)
+            around_zero: Vector = np.arange(-half, half + 1.0) * (self.unit / 8.0)
+            return around_zero
         if far is None:
             return near.position * np.arange(2.0, CANDIDATES_PER_BATCH + 2.0)
         width = far.position - near.position
