@@ -1,14 +1,16 @@
 """Read from a condition's code what its result cannot show."""
 
+import contextlib
 import dis
 import inspect
+from collections.abc import Iterator
 from functools import lru_cache, partial
 from itertools import pairwise
-from types import CodeType
-from typing import TYPE_CHECKING
+from types import CodeType, FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node._user_code.nested_code import list_nested_code
-from vicinal.node._user_code.source_files import is_vicinal_file
+from vicinal.node._user_code.source_files import is_user_file, is_vicinal_file
 
 if TYPE_CHECKING:
     from vicinal.node._async.conditions import Condition
@@ -17,36 +19,72 @@ if TYPE_CHECKING:
 _ASSERTING_FUNCTIONS = ("check_linearizable", "fail")
 
 
-def _find_code(condition: Condition) -> CodeType | None:
-    """Return the code of the Python function or method that a call of the condition runs, or None."""
+def _find_function(condition: Condition) -> object:
+    """Return the function or method that a call of the condition runs."""
     function = inspect.unwrap(condition)
     if isinstance(function, partial):
-        return _find_code(function.func)
-    return getattr(function, "__code__", None) or getattr(type(function).__call__, "__code__", None)
+        return _find_function(function.func)
+    return function if hasattr(function, "__code__") else type(function).__call__
+
+
+def _find_code(condition: Condition) -> CodeType | None:
+    return getattr(_find_function(condition), "__code__", None)
 
 
 def passes_by_none(condition: Condition) -> bool:
-    """Return whether a condition asserts or returns False, and returns nothing else."""
-    code = _find_code(condition)
-    return code is not None and _passes_by_none(code)
+    """Return whether a condition fails in another way than by returning None, and computes no result.
+
+    It asserts, also through the user's functions that it calls, or else returns False and never True.
+    """
+    if (code := _find_code(condition)) is None:
+        return False
+    if is_vicinal_file(code.co_filename):
+        return True
+    returned = _list_returned(code)
+    if returned <= {"None", "False", "True"} and _reaches_assertion(_find_function(condition)):
+        return True
+    return "False" in returned and returned <= {"None", "False"}
 
 
 @lru_cache(maxsize=256)  # a search asks again in each run
-def _passes_by_none(code: CodeType) -> bool:
-    if is_vicinal_file(code.co_filename):
-        return True
-    returned = set()
-    for previous, step in pairwise(dis.get_instructions(code)):
-        if step.opname == "RETURN_VALUE":
-            returned.add(previous.argrepr if "CONST" in previous.opname else "a computed value")
-    can_fail = "False" in returned or any(map(_asserts, list_nested_code(code)))
-    return can_fail and returned <= {"None", "False"}
+def _list_returned(code: CodeType) -> frozenset[str]:
+    return frozenset(
+        previous.argrepr if "CONST" in previous.opname else "a computed value"
+        for previous, step in pairwise(dis.get_instructions(code))
+        if step.opname == "RETURN_VALUE"
+    )
 
 
-def _asserts(code: CodeType) -> bool:
-    if any(name.startswith("assert") or name in _ASSERTING_FUNCTIONS for name in code.co_names):
-        return True
-    return any(step.opname == "RAISE_VARARGS" for step in dis.get_instructions(code))
+def _reaches_assertion(condition: Any) -> bool:
+    functions = [condition]
+    for function in functions:  # the list grows
+        if _asserts(function.__code__):
+            return True
+        functions += [x for x in _list_mentioned_functions(function) if x not in functions]
+    return False
+
+
+def _list_mentioned_functions(function: Any) -> Iterator[FunctionType]:
+    """Yield the user's functions that a function names, also as attributes of a module or of ``self``."""
+    names = {name for code in list_nested_code(function.__code__) for name in code.co_names}
+    values = [function.__globals__.get(name) for name in names]
+    for cell in function.__closure__ or ():
+        with contextlib.suppress(ValueError):  # the variable is not assigned
+            values.append(cell.cell_contents)
+    holders = [value for value in values if type(value) is ModuleType]
+    holders += type(getattr(function, "__self__", None)).__mro__
+    values += [vars(holder).get(name) for holder in holders for name in names]
+    yield from (x for x in values if type(x) is FunctionType and is_user_file(x.__code__.co_filename))
+
+
+@lru_cache(maxsize=256)
+def _asserts(function_code: CodeType) -> bool:
+    for code in list_nested_code(function_code):
+        if any(name.startswith("assert") or name in _ASSERTING_FUNCTIONS for name in code.co_names):
+            return True
+        if any(step.opname == "RAISE_VARARGS" for step in dis.get_instructions(code)):
+            return True
+    return False
 
 
 def list_examined_attributes(condition: Condition) -> frozenset[str]:

@@ -1,6 +1,7 @@
 """A condition returns a truth value, or asserts. A dict of verdicts or an accidental None is refused."""
 
 import asyncio
+import contextlib
 import functools
 import inspect
 
@@ -9,7 +10,7 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
-from vicinal import Simulation, explore
+from vicinal import Failure, Simulation, explore
 
 PAIR = [("a", "b")]
 
@@ -111,21 +112,18 @@ def test_a_condition_that_can_only_pass_by_none_does(condition, caplog):
     assert not caplog.messages
 
 
-def test_an_early_return_before_an_assert_is_named_and_the_advice_cures_it():
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_condition_may_return_true_early_and_leave_its_assert_to_a_function(count):
+    def require_count(states):
+        assert len(states) == count
+
     def mixed(net):
         if not net.states:
             return True
-        assert len(net.states) == 2
+        require_count(net.states)
 
-    def cured(net):
-        if not net.states:
-            return True
-        assert len(net.states) == 2
-        return True
-
-    with pytest.raises(TypeError, match=r"an early `return True` before an `assert`.*end it with"):
+    with pytest.raises(Failure) if count == 3 else contextlib.nullcontext():
         check(mixed)
-    assert check(cured).results == {"a": None, "b": None}
 
 
 @pytest.mark.parametrize("result", [{"a": False}, {"a": None}, {"a": 0}, [True, np.False_], [None], all])

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -22,12 +23,69 @@ async def count_vote(node):
     votes[node.id] = "yes"
     if node.rules["way"] == "saved":
         node.store["votes"] = votes
+    if node.rules["way"] != "unread":
+        return len(node.store["votes"])
 
 
 @pytest.mark.parametrize("mode", ASYNC_MODES)
 def test_vote_that_is_not_saved_fails_the_run(mode):
     with pytest.raises(vicinal.VicinalError, match=r"node.store\['votes'\] was changed, but not saved"):
         vicinal.run(EDGE, count_vote, rules={"way": "lost"}, duration=20, **mode)
+
+
+@pytest.mark.parametrize("mode", ASYNC_MODES)
+def test_a_change_that_the_agent_never_misses_gets_a_notice(mode):
+    result = vicinal.run(EDGE, count_vote, rules={"way": "unread"}, duration=20, **mode)
+    assert (result.passed, [notice.name for notice in result.notices]) == (True, ["unsaved-draft"])
+
+
+def test_a_restart_loses_a_draft():
+    async def agent(node):
+        if "votes" not in node.store:
+            node.store["votes"] = {}
+            node.store["votes"]["me"] = "yes"
+        await asyncio.sleep(5)
+
+    crash = {"event": [{"kind": "crash", "at": 1, "agents": [0], "down": 1}]}
+    with pytest.raises(vicinal.Failure, match="was changed, but not saved"):
+        vicinal.Simulation(EDGE, agent, faults=crash).run()
+
+
+@pytest.mark.parametrize("mode", ASYNC_MODES)
+def test_the_exception_of_a_task_from_its_constructor_fails_the_run(mode):
+    async def check():
+        raise ValueError("broken")
+
+    async def agent(node):
+        task = asyncio.Task(check())
+        await asyncio.sleep(0.1)
+        return task.done()
+
+    with pytest.raises(vicinal.RunFailed, match="broken"):
+        vicinal.run(EDGE, agent, duration=20, **mode)
+
+
+@pytest.mark.parametrize("mode", ASYNC_MODES)
+def test_a_received_array_can_be_changed(mode):
+    async def agent(node):
+        node.broadcast(np.ones(2))
+        total = (await node.receive()).body
+        total += 1
+        return total.sum()
+
+    assert vicinal.run(EDGE, agent, duration=20, **mode).values == {0: 4, 1: 4}
+
+
+def test_a_daemon_thread_that_outlasts_the_run_gets_a_notice():
+    done = threading.Event()
+
+    def protocol(config):
+        threading.Thread(target=lambda: done.wait(), daemon=True).start()
+        yield vicinal.Say(0)
+
+    result = vicinal.run(EDGE, protocol, lockstep=True)
+    done.set()
+    assert (result.passed, [notice.name for notice in result.notices]) == (True, ["unfinished-work"])
 
 
 @pytest.mark.parametrize("way", ["saved", "draft"])

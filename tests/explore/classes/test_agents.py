@@ -203,7 +203,7 @@ def test_the_store_says_what_to_do_after_a_renaming():
         run_alone(rename_field)
 
 
-@pytest.mark.parametrize("later_reads", [0, 40])
+@pytest.mark.parametrize("later_reads", [1, 40])
 def test_a_lost_change_fails_the_run(later_reads):
     def lose_change(store):
         store[7] = Box([])
@@ -219,7 +219,7 @@ def test_a_lost_change_fails_the_run(later_reads):
 @pytest.mark.parametrize("method", ["get", "setdefault"])
 def test_a_lost_change_of_a_default_fails_the_run(method):
     with pytest.raises(Failure, match=r"node.store\['log'\]"):
-        run_alone(lambda store: getattr(store, method)("log", []).append(len(store.get("unchanged", {}))))
+        run_alone(lambda store: getattr(store, method)("log", []).append(1) or store.get("log", []))
 
 
 def test_a_saved_change_gets_no_notice(caplog):

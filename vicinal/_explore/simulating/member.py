@@ -33,6 +33,7 @@ class Member:
         self.stored: dict[str, bytes] = {}
         self.unsaved: list[str] = []
         self._lost_change: str | None = None
+        self._draft: str | None = None
         self._calls = (0, 0, 0)
         self._requested = self._answered = frozenset[str]()
         self._infinity_notes: dict[str, bool] = {}
@@ -87,7 +88,11 @@ class Member:
         """Describe a changed copy from the store that any incarnation has discarded, if there is one."""
         if self._lost_change or self.incarnation is None:
             return self._lost_change
-        return self.incarnation.port.find_lost_change()
+        return self._draft or self.incarnation.port.find_lost_change()  # a restart has lost the draft
+
+    def find_draft(self) -> str | None:
+        """Describe a changed copy that the last incarnation has discarded without missing it."""
+        return self._draft if self.incarnation is None else self.incarnation.port.find_draft()
 
     def collect_infinity_notes(self) -> dict[str, bool]:
         """Return ``Port.infinity_notes`` for all incarnations together."""
@@ -124,6 +129,7 @@ class Member:
             self._first_measurements = self.first_measurements
             self._first_estimate = self.first_estimate
             self._lost_change = self.find_lost_change()
+            self._draft = self.find_draft()
             self.unsaved += incarnation.port.list_unsaved()
             self._calls = self.count_calls()
             if incarnation.port.requested:
