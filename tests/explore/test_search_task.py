@@ -33,7 +33,7 @@ def test_the_arguments_arrive(copies_script):
     task = create_task(copies_script=copies_script)
     setup, options = task.load()
     assert (setup.agent, setup.duration, setup.eventually, options) == (agent, 7, (agrees,), "the options")
-    assert (task.load()[0] is setup, task.has_script_code) == (copies_script, False)
+    assert (task.load()[0] is setup) == copies_script
 
 
 @pytest.mark.parametrize("name", ["ANSWER", "EXPECTED"])
@@ -44,10 +44,12 @@ def test_a_variable_of_the_agent_or_of_a_condition_that_differs_is_named(name, m
         task.load()
 
 
-def test_one_function_of_the_script_is_enough_to_need_its_code(monkeypatch):
-    monkeypatch.setattr(agrees, "__module__", "__main__")
-    monkeypatch.setattr("__main__.agrees", agrees, raising=False)
-    assert create_task().has_script_code
+def test_a_copy_brings_the_current_values_of_modules(monkeypatch):
+    monkeypatch.setitem(globals(), "ANSWER", 5)
+    task = create_task(copies_script=True)
+    globals()["ANSWER"] = 1
+    task.load()
+    assert ANSWER == 5
 
 
 @pytest.mark.parametrize(

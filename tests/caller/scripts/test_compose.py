@@ -429,12 +429,11 @@ def test_a_users_module_is_copied_whole(case, capsys):
 @pytest.mark.parametrize(
     ("module", "change", "error"),
     [
-        (HELPERS, "helpers.TABLE['rate'].append(3)", r"helpers\.TABLE differs"),
-        (HELPERS.replace("LESSON_SHIFT", "SET_HERE"), "", r"helpers\.SHIFT differs"),
+        (HELPERS, "helpers.f = lambda x: 3", r"helpers\.f differs"),
         (HELPERS + "DATA = open('data.csv').read()", "", r"open\('data.csv'\).* opens a file on import"),
         (HELPERS + "with open({!r}) as file: pass", "", "helpers.py opens a file on import"),
     ],
-    ids=["list", "environment", "file", "absolute-file"],
+    ids=["function", "file", "absolute-file"],
 )
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # the file stays open
 def test_a_module_must_equal_a_new_import(case, monkeypatch, module, change, error):
@@ -443,6 +442,18 @@ def test_a_module_must_equal_a_new_import(case, monkeypatch, module, change, err
     Path("helpers.py").write_text(module.replace("{!r}", repr(os.path.abspath("data.csv"))))
     with pytest.raises(vicinal.UserError, match=error):
         case(f"import helpers\n{change}\nf = lambda x: helpers.f(x)")
+
+
+def test_a_project_sets_the_current_values_of_a_module_and_keeps_its_secret(case):
+    Path("settings.py").write_text("SCALE = 1\nKEY = ''\nclass Rule:\n    rate = 1\n")
+    study, notices = case("""
+        import os, settings
+        settings.SCALE, settings.Rule.rate, settings.KEY = 2, 3, os.urandom(8).hex()
+        f = lambda x: x * settings.SCALE * settings.Rule.rate + len(settings.KEY)
+    """)
+    assert "present value of settings.KEY, settings.Rule.rate, settings.SCALE" in notices
+    assert "settings.SCALE = 2" in read_code()
+    assert study.settings.KEY not in read_code()
 
 
 def test_nested_partials_bring_a_package_with_its_relative_imports(case):

@@ -32,12 +32,17 @@ _SYSTEM_FOLDERS = ("/dev/", "/proc/", "/sys/", "/usr/share/")
 _READ_IT_FIRST = "read it in the script, and pass the data as rules= or private="
 
 
-def require_equal_import(files: Mapping[str, bytes], variables: Mapping[str, object], written: str) -> None:
-    """Raise ``UserError`` unless an import of these files gives each variable its live value.
+def list_unequal_imports(
+    files: Mapping[str, bytes], variables: Mapping[str, object]
+) -> list[tuple[str, str]]:
+    """Return the variables to which an import of these files does not give their live values.
+
+    Each comes with "", or with ".name" for an attribute of a class.
 
     Args:
         variables: the live values by ``module:name``.
-        written: the module that holds the script's code.
+    Raises:
+        UserError: if the import fails.
     """
     live = {path: _digest_variable(value) for path, value in variables.items()}
     with tempfile.TemporaryDirectory() as temporary:
@@ -58,10 +63,12 @@ def require_equal_import(files: Mapping[str, bytes], variables: Mapping[str, obj
         fresh = json.loads((folder / "answer.json").read_text())
     if isinstance(fresh, str):
         raise UserError(fresh)
-    for path, digests in live.items():
-        for member, digest in digests.items():
-            if fresh[path].get(member) != digest:
-                raise _refuse_difference(path + member, variables[path], written)
+    return [
+        (path, member)
+        for path, digests in live.items()
+        for member, digest in digests.items()
+        if fresh[path].get(member) != digest
+    ]
 
 
 def _digest_variable(value: object) -> dict[str, str]:
@@ -81,7 +88,8 @@ def _is_dispatcher(value: object) -> bool:
     return type(value) is FunctionType and value.__code__.co_qualname.startswith("singledispatch.")
 
 
-def _refuse_difference(path: str, value: object, written: str) -> UserError:
+def refuse_difference(path: str, value: object, written: str) -> UserError:
+    """Return the error for a variable that differs. The module ``written`` holds the script's code."""
     module, _, name = path.partition(":")
     if "@pytest_ar" in AgentCode((), [value]).list_names():
         return UserError(

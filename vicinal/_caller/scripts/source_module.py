@@ -116,6 +116,12 @@ class ModuleWriter:
             raise UserError(f"{name} holds itself, and cannot be written as text; {USE_MODULE}") from None
         return name
 
+    def assign(self, module: ModuleType, name: str, value: Any) -> None:
+        """Add a line that gives a variable of a user's module its present value. ``name`` may have dots."""
+        label = f"{self.add(module, module.__name__)}.{name}"
+        self._blocks[label] = _Block(_LAST, f"{label} = {self._speller.spell(value, label)}{_PRESENT}")
+        self._speller.written[label] = None
+
     def finish(self, header: str, declared: Iterable[type] = ()) -> str:
         """Return the module's text. It also declares these classes with ``vicinal.message``."""
         calls = [

@@ -3,7 +3,7 @@
 import importlib.util
 import sys
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import ModuleType
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.notice import Notice
 from vicinal._base.user_errors import as_user_error
 from vicinal._caller.scripts import surroundings
-from vicinal._caller.scripts.fresh_import import require_equal_import
+from vicinal._caller.scripts.fresh_import import list_unequal_imports, refuse_difference
 from vicinal._caller.scripts.main_guard import is_script_unguarded
 from vicinal._caller.scripts.secret_texts import read_secrets_of_code
 from vicinal._caller.scripts.source_module import USE_MODULE, ModuleWriter
@@ -85,20 +85,25 @@ def collect_code(
     foreign = FOREIGN if loaded._runs_function else []
     if foreign or any(path.startswith(SCRIPT_PREFIX) for path in classes):
         _import_agent_through(module, renamed["mechanism"], writer)
-    bundle = _collect_files(loaded, module, writer.finish(_HEADER, foreign) if writer.values else "")
-    files = loaded._bundle.copied_files | bundle.copied_files
-
-    # Only the module's names lead to the code within a library's wrapper, such as `np.vectorize`.
-    reached = AgentCode(functions, [*classes.values(), *writer.values.values()])
-    included = set(loaded._bundle.paths.values())
-    notices = [x for function in reached.functions for x in surroundings.check_function(function, included)]
     imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
-    variables = imported | dict(_list_module_variables(reached, bundle))
-    variables |= {f"{module}:{name}": value for name, value in writer.values.items()}
-    if variables:
-        require_equal_import(
-            files | {SECRET_VALUES_FILE: format_secret_values(secrets.values)}, variables, module
-        )
+    # The second pass is for the values that the program has changed in its modules.
+    for may_assign in (loaded._runs_function or bool(writer.values), False):
+        bundle = _collect_files(loaded, module, writer.finish(_HEADER, foreign) if writer.values else "")
+        files = loaded._bundle.copied_files | bundle.copied_files
+        # Only the module's names lead to the code within a library's wrapper, such as `np.vectorize`.
+        reached = AgentCode(functions, [*classes.values(), *writer.values.values()])
+        included = set(loaded._bundle.paths.values())
+        notices = [x for f in reached.functions for x in surroundings.check_function(f, included)]
+        variables = imported | dict(_list_module_variables(reached, bundle))
+        variables |= {f"{module}:{name}": value for name, value in writer.values.items()}
+        all_files = files | {SECRET_VALUES_FILE: format_secret_values(secrets.values)}
+        if not (differences := list_unequal_imports(all_files, variables) if variables else []):
+            break
+        if not (may_assign and _assign_current_values(differences, variables, module, writer)):
+            path, member = differences[0]
+            raise refuse_difference(path + member, variables[path], module)
+        if loaded._runs_function:
+            _import_agent_through(module, renamed["mechanism"], writer)
 
     if names := ", ".join(writer.written_variables):
         notices.append(Notice("interpreted-input", f"{module}.py states the present value of {names}"))
@@ -115,6 +120,23 @@ def collect_code(
         _list_needed_packages(bundle, imported, sections),
         list(dict.fromkeys(notices)),
     )
+
+
+def _assign_current_values(
+    differences: Iterable[tuple[str, str]],
+    variables: Mapping[str, object],
+    written: str,
+    writer: ModuleWriter,
+) -> bool:
+    """Let the written module set the data that differs in the user's modules. Return whether there is any."""
+    has_assigned = False
+    for path, member in differences:
+        module, _, name = path.partition(":")
+        value = getattr(variables[path], member[1:]) if member else variables[path]
+        if module != written and not (callable(value) or isinstance(value, ModuleType)):
+            writer.assign(sys.modules[module], name + member, value)
+            has_assigned = True
+    return has_assigned
 
 
 def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dict[str, Any]:

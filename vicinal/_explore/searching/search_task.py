@@ -7,11 +7,11 @@ from dataclasses import replace
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
-from vicinal._caller.scripts.copying import copy_value
+from vicinal._caller.scripts.copying import copy_value, find_current_values
 from vicinal._explore.setup import log_notice
 from vicinal.errors import UserError
 from vicinal.node._shared_state.comparison import describe_differences, digest_variables
-from vicinal.node._shared_state.variables import CACHED_FUNCTION
+from vicinal.node._shared_state.variables import CACHED_FUNCTION, AgentCode
 from vicinal.node._user_code.source_files import is_bundled
 
 if TYPE_CHECKING:
@@ -34,9 +34,8 @@ class SearchTask:
     """The pickled arguments of a search. A worker unpickles them itself, so that no error breaks the pool.
 
     Args:
-        copies_script: whether workers get a copy of the script's code, instead of importing it.
-    Attributes:
-        has_script_code: whether a copy would hold any code.
+        copies_script: whether workers get a copy of the script's code, instead of importing it, and the
+            current values of the user's modules.
     Raises:
         NeedsOneProcess: if the arguments cannot be sent.
     """
@@ -44,7 +43,6 @@ class SearchTask:
     def __init__(self, setup: Setup, options: SearchOptions, *, copies_script: bool) -> None:
         arguments = (replace(setup, warn=log_notice, notify=log_notice), options)
         definitions = _list_definitions(arguments)
-        self.has_script_code = any(definition.__module__ == "__main__" for definition in definitions)
         variables = digest_variables(_name_agent(setup), definitions, without_script=copies_script)
         if variables is None:
             raise NeedsOneProcess(_NOT_COMPARED)
@@ -53,7 +51,8 @@ class SearchTask:
             self._data = pickle.dumps((*arguments, variables))
             return
         try:
-            self._data = copy_value((*arguments, variables), [setup.agent])
+            values = find_current_values(AgentCode(_name_agent(setup), definitions))
+            self._data = copy_value((*arguments, variables, values), [setup.agent])
         except UserError as error:
             raise NeedsOneProcess(str(error)) from None
 
@@ -74,7 +73,7 @@ class SearchTask:
         """The arguments, whose variables are compared only before the first run can change them."""
         data = self._data
         try:
-            setup, options, variables = pickle.loads(data) if isinstance(data, bytes) else data.load()
+            setup, options, variables, *_ = pickle.loads(data) if isinstance(data, bytes) else data.load()
         except (ImportError, AttributeError, ValueError) as error:
             raise NeedsOneProcess(_describe_unsendable(error)) from None
         labels = variables.list_differences()

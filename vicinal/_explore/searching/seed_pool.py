@@ -76,7 +76,7 @@ def search_seeds(
 ) -> Generator[SeedOutcome]:
     """Yield the outcome of each seed when its search ends. Closing the generator stops all workers."""
     finished = set()
-    # Workers first import the script. Only if its variables differ there do they get a copy.
+    # Workers first import the script. Only if a variable differs there do they get copies.
     for copies_script in (False, True) if schedule.jobs > 1 else ():
         began = time.monotonic()
         try:
@@ -92,7 +92,7 @@ def search_seeds(
         except NeedsOneProcess as obstacle:
             if not finished:  # the failed attempt must not use up the time
                 schedule = replace(schedule, deadline=schedule.deadline + time.monotonic() - began)
-            if copies_script or not (isinstance(obstacle, VariablesDiffer) and task.has_script_code):
+            if copies_script or not isinstance(obstacle, VariablesDiffer):
                 setup.warn(f"explore runs in one process instead of {schedule.jobs}, because {obstacle}")
                 break
     for seed in schedule.iterate():
