@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from tests.released.stored import HERE, NEWEST
+from vicinal._standing.operator.network_folder import read_editable_network
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._process.standalone import read_start_message
 from vicinal.topologies import load_scenario
@@ -34,3 +35,12 @@ def test_a_scenario_that_names_gmqtt_loads_only_in_the_directory_of_its_run(tmp_
     assert load_scenario(file, ["broker.client=builtin"]).spec.broker.client == "builtin"
     shutil.copy(NEWEST / "runs/gossip/meta.json", tmp_path)
     assert load_scenario(file).spec.broker.client == "builtin"
+
+
+def test_the_network_in_an_operator_s_folder_gets_the_default_client(tmp_path):
+    stored = (HERE / "5b867e62/network/operator/network.toml").read_text()
+    file = tmp_path / "network.toml"
+    file.write_text(stored.replace("[broker]\n", '[broker]\nclient = "gmqtt"\n'))
+    network, data = read_editable_network(file, is_stored=True)
+    assert data["broker"]["client"] == "gmqtt"
+    assert network.broker.client == "builtin"
