@@ -55,8 +55,9 @@ class Process:
     async def run(self, until=lambda: False):
         ticking = asyncio.create_task(tick_agents_forever([self.agent], time.monotonic))
         async with asyncio.timeout(30):
-            while not (self.errors or self.agent.state is GONE or until()):  # noqa: ASYNC110
+            while not (self.errors or self.agent.state is GONE or until()):
                 await asyncio.sleep(0.005)
+                self.agent.tick(time.monotonic())  # as the host does before it publishes telemetry
         ticking.cancel()
         return self
 
@@ -220,11 +221,8 @@ async def record_twice(node):
 
 @pytest.mark.parametrize("fails", [False, True])
 async def test_the_last_measurements_are_recorded_although_their_tick_has_a_sample(monkeypatch, fails):
-    monkeypatch.setattr(HostedAsyncAgent, "round", 7)
-    process = Process(record_twice, {"fails": fails}, began=time.time())
-    process.agent.tick(time.monotonic())  # starts the agent
-    process.agent.tick(time.monotonic())  # takes sample 7
-    await process.run()
+    monkeypatch.setattr(RunClock, "__call__", lambda self: 0.075)  # `node.record` takes sample 7
+    process = await Process(record_twice, {"fails": fails}, began=time.time()).run()
     payloads = process.agent.telemetry["a"].take_due_payloads(0.0)
     last = decode_batch(payloads[-1], "a")
     assert (last.rounds[-1], last.values[-1, 0]) == (8, 1)

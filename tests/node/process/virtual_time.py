@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from vicinal.node._process import connection, host, timer_loop
-from vicinal.node._process.async_agents import clock, greeting, hosted_agent, start_wave
+from vicinal.node._process.async_agents import clock, greeting, hosted_agent, sampler, start_wave
 
 START = 100.0  # of the monotonic clock; not 0, so that times are no durations
 UNIX_START = 5000.0
@@ -58,7 +58,7 @@ def in_virtual_time(test):
         time = SimpleNamespace(monotonic=loop.time, time=lambda: UNIX_START + loop.now - START)
         time.time_ns = lambda: int(time.time() * 1e9)
         with pytest.MonkeyPatch.context() as patch, asyncio.Runner(loop_factory=lambda: loop) as runner:
-            for module in (clock, connection, greeting, host, hosted_agent, start_wave, timer_loop):
+            for module in (clock, connection, greeting, host, hosted_agent, sampler, start_wave, timer_loop):
                 patch.setattr(module, "time", time)
             runner.run(test(**arguments))
         assert not errors
