@@ -1,48 +1,66 @@
 """Pass a test's change of a value on to an agent's copy, of which the agent may hold any part."""
 
 from collections import deque
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import Any
 
 import numpy as np
 
-from vicinal.node._own_variables.copies import is_constant
+from vicinal.node._own_variables.copies import Copies, is_constant
 
 
-def update_in_place(old: Any, new: Any, kept: Container[int], done: set[int]) -> Any:
-    """Make ``old`` equal to ``new`` and return it, or return ``new`` if that is not possible.
+class Update:
+    """One change of one copy. What the test has left alone stays as the agent has made it.
 
     Args:
         kept: as for ``is_constant``.
-        done: the addresses of the objects that have been updated; at first none.
+        pickle: returns the ``Copies`` of a value, by which values are compared.
     """
-    if type(old) is not type(new) or (is_constant(old, kept) and type(old) is not tuple):
-        return new
-    if id(old) in done:
-        return old
-    done.add(id(old))
-    if isinstance(old, dict):
-        entries = {key: update_in_place(old.get(key), x, kept, done) for key, x in new.items()}
-        old.clear()
-        for key, item in entries.items():  # `update` would add to a Counter
-            old[key] = item
-    elif isinstance(old, list | deque) or type(old) is tuple:
-        pairs = zip(old, new, strict=False) if len(new) >= len(old) else ()
-        items = [update_in_place(x, y, kept, done) for x, y in pairs]
-        items += list(new)[len(items) :]
-        if isinstance(old, tuple):
-            return tuple(items)
-        old.clear()
-        old.extend(items)
-    elif isinstance(old, set):
-        old.clear()
-        old.update(new)
-    elif isinstance(old, np.ndarray):
-        if (old.shape, old.dtype) != (new.shape, new.dtype) or not old.flags.writeable:
-            return new
-        np.copyto(old, new)
-    elif type(getattr(old, "__dict__", None)) is dict and not callable(old):
-        update_in_place(vars(old), vars(new), kept, done)
-    else:
-        return new
-    return old
+
+    def __init__(self, kept: Container[int], pickle: Callable[[object], Copies]) -> None:
+        self._kept = kept
+        self._pickle = pickle
+        self._done: set[int] = set()
+
+    def apply(self, own: Any, before: Any, after: Any) -> Any:
+        """Make the change from ``before`` to ``after`` in ``own``, and return that, or else ``after``."""
+        if id(own) in self._done or self._are_equal(before, after):
+            return own
+        if not type(own) is type(before) is type(after) or is_constant(own, self._kept):
+            return after
+        self._done.add(id(own))
+        if isinstance(own, dict):
+            self._update_dict(own, before, after)
+        elif isinstance(own, list | deque):
+            self._update_sequence(own, list(before), list(after))
+        elif isinstance(own, set):
+            own.difference_update(before - after)
+            own.update(after - before)
+        elif isinstance(own, np.ndarray) and (own.shape, own.dtype) == (after.shape, after.dtype):
+            np.copyto(own, after)
+        elif type(getattr(own, "__dict__", None)) is dict and not callable(own):
+            self._update_dict(vars(own), vars(before), vars(after))
+        else:
+            return after
+        return own
+
+    def _are_equal(self, before: object, after: object) -> bool:
+        return self._pickle(before).matches(self._pickle(after))
+
+    def _update_dict(self, own: dict[Any, Any], before: dict[Any, Any], after: dict[Any, Any]) -> None:
+        for key in before.keys() - after.keys():
+            own.pop(key, None)
+        for key, item in after.items():
+            if key in own and key in before:
+                own[key] = self.apply(own[key], before[key], item)
+            elif key not in before or not self._are_equal(before[key], item):
+                own[key] = item
+
+    def _update_sequence(self, own: list[Any] | deque[Any], before: list[Any], after: list[Any]) -> None:
+        if self._are_equal(before, after[: len(before)]):  # the agent may have taken the earlier items
+            own.extend(after[len(before) :])
+            return
+        if len(own) == len(before) == len(after):
+            after = [self.apply(*items) for items in zip(own, before, after, strict=True)]
+        own.clear()
+        own.extend(after)

@@ -17,7 +17,7 @@ import math
 import threading
 import weakref
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from types import BuiltinFunctionType, SimpleNamespace
 from typing import Any
 
@@ -29,11 +29,11 @@ from vicinal.node._own_variables import generators
 from vicinal.node._own_variables.copies import Copies, TooLarge, is_constant
 from vicinal.node._own_variables.current import CURRENT, OwnVariables
 from vicinal.node._own_variables.places import Place, Places
-from vicinal.node._own_variables.updates import update_in_place
+from vicinal.node._own_variables.updates import Update
 from vicinal.node._own_variables.uses import ADDING_METHODS, only_add
 from vicinal.node._shared_state.contents import fingerprint, is_opaque_iterator, list_parts
 from vicinal.node._shared_state.digests import digest_value
-from vicinal.node._shared_state.variables import AgentCode
+from vicinal.node._shared_state.variables import CACHED_FUNCTION, AgentCode
 
 # A value that no code visibly changes is large if its pickle exceeds the first size for one agent or the
 # second for all, or its arrays the third for all. These are plain choices.
@@ -96,6 +96,7 @@ class Variables:
         self._also_copied = also_copied
         self._running = weakref.WeakSet[OwnVariables]()
         self._given_generators: list[tuple[str, dict[str, object]]] = []  # by agent
+        self._cache_places = defaultdict[object, set[Place]](set)
         self._cache_makers: dict[object, Callable[[], object]] = {}
         self._results: dict[int, tuple[object, Copies | None]] = {}  # of caches, by address
         self._torch_seed = generators.read_torch_seed()
@@ -167,6 +168,8 @@ class Variables:
 
     def _copy_or_share(self, place: Place) -> None:
         value = place.read()
+        if type(value) is CACHED_FUNCTION:
+            self._cache_places[value].add(place)
         try:
             self.own[place] = self._copy(value, is_limited=not place.is_written)
         except TooLarge as error:
@@ -241,10 +244,14 @@ class Variables:
         if any(place in self.own and place.is_written for place in mentioned if place):
             return function
 
+        # A recursion goes straight to the original, since the wrappers would triple its depth.
+        swaps = [place.swap for place in self._cache_places[cached]]
+
         def copy_result(*arguments: object, **keywords: object) -> object:
             if not is_constant((*arguments, *keywords.values()), self._kept):
                 return function(*arguments, **keywords)  # it is about an object of this agent
-            result = cached(*arguments, **keywords)
+            with OwnVariables(swaps, [cached] * len(swaps), self.lock).swapped_in():
+                result = cached(*arguments, **keywords)
             if is_constant(result, self._kept):
                 return result
             if id(result) not in self._results:
@@ -317,25 +324,18 @@ class Variables:
 
     def pass_on_changes(self, shared: Container[Place]) -> None:
         """Give the agents what the caller has changed since, as between the steps of a simulation."""
-        changed = []
+        changed: dict[Place, Copies] = {}
         for place, before in self.own.items():
-            if place in shared:
-                continue
-            now = self.pickle(place.read())
-            if not now.matches(before):
+            if place not in shared and not (now := self.pickle(place.read())).matches(before):
                 self.own[place] = now
-                changed.append(place)
+                changed[place] = before
         if changed:
             self._take_copies()
-            for variables in self._running:
-                self._update(variables, changed)
-
-    def _update(self, variables: OwnVariables, changed: Collection[Place]) -> None:
-        values, _ = self._copies.make()
-        for place, value in zip(self.own, values, strict=True):
-            if place in changed:
+        for variables in self._running if changed else ():
+            for place, before in changed.items():
                 k = variables.swaps.index(place.swap)
-                variables.values[k] = update_in_place(variables.values[k], value, self._kept, set())
+                update = Update(self._kept, self.pickle)
+                variables.values[k] = update.apply(variables.values[k], before.make(), self.own[place].make())
 
     # After a run
 

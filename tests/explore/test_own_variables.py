@@ -272,6 +272,54 @@ def test_what_agents_only_add_to_stays_the_tests():
     assert (calls, sorted(events), table, reports) == (3, [0, 1, 2], {0: 1, 1: 1, 2: 1}, [1, 1, 1])
 
 
+def test_a_list_stays_the_tests_if_it_goes_through_a_constructor_and_a_function():
+    seen, counts = [], {}
+
+    def note(what, log):
+        log.append(what)
+
+    class Service:
+        def __init__(self, number, out, level=0):
+            self.out = out
+            note(number, log=out)
+
+    async def agent(node):
+        Service(int(node.id), seen, level=abs(node.id)).out.append(9)
+        counts["starts"] = counts.get("starts", 0) + 1
+
+    simulate(agent)
+    assert (sorted(seen), counts) == ([0, 1, 2, 9, 9, 9], {"starts": 3})
+
+
+def test_an_agent_takes_each_job_of_a_test_once():
+    jobs, done = {0: [], 1: [], 2: []}, []
+
+    async def work(node):
+        while True:
+            while jobs[node.id]:
+                done.append(jobs[node.id].pop())
+            await asyncio.sleep(0.1)
+
+    with vicinal.Simulation(PATH, work) as simulation:
+        for agent, job in [(0, "a"), (1, "b"), (0, "c")]:
+            jobs[agent].append(job)
+            simulation.advance(1)
+    assert done == ["a", "b", "c"]
+
+
+def test_an_assert_in_a_single_run_sees_all_agents():
+    leaders = {}
+
+    async def agent(node):
+        assert leaders.setdefault("term 1", node.id) == node.id
+
+    advice = {"mechanism.variables": {"leaders": "own"}}
+    with pytest.raises(vicinal.RunFailed, match=f"AssertionError(?s:.*)pass overrides={advice}"):
+        vicinal.run(PATH, agent, virtual=True)
+    leaders.clear()
+    assert vicinal.run(PATH, agent, virtual=True, overrides=advice).passed
+
+
 def test_a_change_between_two_steps_reaches_an_agent_that_holds_a_part_of_the_value():
     settings = {"plant": {"level": 0}}
 

@@ -78,6 +78,11 @@ def run_alone(module, agent):
         ("def f(): pass\nf.n = 0", "f.n += i", "f.n"),
         ("@functools.cache\ndef f(): return np.zeros(2)", "x = f(); x += i", "f()"),
         ("@functools.cache\ndef f(): return ME", "global ME; ME = i", "f()"),
+        ("@functools.cache\ndef f(n): return n and f(n - 1) + 1", "pass", "f(350 + i)"),
+        ("X = [0]", "y = X or []; y.append(i)", "len(X)"),
+        ("X = {}", "y = X[0] = X.get(0, 0) + i", "y"),
+        ("X = []\ndef f(a, b): a.append(1); return len(b)", "y = f([], X); f(X, [])", "y"),
+        ("X = []\nclass A:\n  def __init__(self, x): self.x = x", "A(X).x.append(i)", "A(X).x"),
         ("X = np.zeros(100_000)", "X[i] = 1", "X.sum()"),
         ("import networkx\nX = networkx.path_graph(3)", "X.add_edge(0, 9 + i)", "X.degree[0]"),
         (
