@@ -107,9 +107,9 @@ def test_an_excerpt_must_match_its_file(tmp_path, monkeypatch):
     def compare(text):
         reader.work_through(Block("page.md", 1, "python", "", text, "excerpt", "of trading.py"))
 
-    text = "@vicinal.message\n@dataclass\nclass Purchase:\n    ...\n    tax: float\n    rounds: int"
+    text = "@dataclass\nclass Purchase:\n    ...\n    tax: float\n    rounds: int"
     compare(text)
-    for removed in ("@vicinal.message\n", "    ...\n", "float"):
+    for removed in ("@dataclass\n", "    ...\n", "float"):
         with pytest.raises(AssertionError, match="differs"):
             compare(text.replace(removed, ""))
 
