@@ -29,6 +29,8 @@ VERSION = 3
 _VERSION_WITH_SENT = 4
 # The version of a snapshot file that also gives the length and the CRC-32 of its part of the file ``costs``.
 _VERSION_WITH_COSTS = 5
+# The version of an async agent's values, whose types and keys earlier releases could misread.
+_VERSION_OF_VALUES = 6
 _LOG_VERSION = 2
 # Each file entry begins with its length and its CRC-32.
 _ENTRY_HEADER = struct.Struct("<II")
@@ -230,7 +232,7 @@ class DiskStore:
 
     def save_values(self, values: tuple[object, ...]) -> None:
         """Replace the state of an async agent, which has no snapshot or log, atomically."""
-        record = _encode_entry((VERSION, self.identity, values))
+        record = _encode_entry((_VERSION_OF_VALUES, self.identity, values))
         if len(record) <= self._room_for_values:
             self._room_for_values -= len(record)
             fd = os.open(self.directory / "values", os.O_WRONLY | os.O_APPEND | O_BINARY)
@@ -306,7 +308,8 @@ class DiskStore:
         if not entries or len(entries[-1]) != 3:
             return None
         version, identity, content = entries[-1]
-        if version not in (2, VERSION, _VERSION_WITH_SENT, _VERSION_WITH_COSTS) or identity != self.identity:
+        later = (_VERSION_OF_VALUES,) if name == "values" else (_VERSION_WITH_SENT, _VERSION_WITH_COSTS)
+        if version not in (2, VERSION, *later) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
                 f"expected version {VERSION} of {self.identity!r}; the store was not used or changed"

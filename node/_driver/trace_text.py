@@ -58,7 +58,10 @@ def guess_kind(body: object) -> str:
 
 
 def list_fields(value: object) -> list[tuple[str, Any]] | None:
-    """Return the fields that the ``repr`` of a dataclass, NamedTuple or pydantic model shows, or None."""
+    """Return the fields that the ``repr`` of a dataclass, NamedTuple or pydantic model shows, or None.
+
+    A model's excluded fields are left out.
+    """
     cls: Any = type(value)
     if cls.__module__ == "builtins":
         return None
@@ -67,7 +70,7 @@ def list_fields(value: object) -> list[tuple[str, Any]] | None:
     elif isinstance(value, tuple) and hasattr(cls, "_fields"):
         names = cls._fields
     elif hasattr(cls, "model_construct"):
-        names = [name for name, field in cls.model_fields.items() if field.repr]
+        names = [name for name, field in cls.model_fields.items() if field.repr and not field.exclude]
     else:
         return None
     return [(name, getattr(value, name)) for name in names if hasattr(value, name)]

@@ -51,6 +51,10 @@ def convert(value: Any, *, is_result: bool) -> Any:
         return item
     if hasattr(cls, "model_dump"):
         return dump_model(value, advise_on_class(cls))
+    if is_dataclass(value) and isinstance(value, dict | list | set):
+        report_conversion(cls, "plain data", "to keep its class, hold its items in a field")
+        if not is_result:
+            return next(base for base in (dict, list, set) if isinstance(value, base))(value)
     if is_dataclass(value) or isinstance(value, Enum):
         return _convert_instance(value, is_result=is_result)
     for base, to_base in _BASES.items():

@@ -103,8 +103,19 @@ def _build_column(content: object) -> Any:
 
 
 def _read_index(index: Any) -> tuple[Any, ...]:
-    has_step = isinstance(index.dtype, np.dtype) or hasattr(index.dtype, "tz")
-    return _read_column(index), index.name, getattr(index, "freqstr", None) if has_step else None
+    return _read_column(index), index.name, _name_step(index)
+
+
+def _name_step(index: Any) -> str | None:
+    """Return the frequency of times, if text can state it. It cannot state holidays or a ``DateOffset``."""
+    from pandas.tseries.frequencies import to_offset
+
+    if index.dtype.kind not in "mM" or index.freq is None:
+        return None
+    try:
+        return str(index.freqstr) if to_offset(index.freqstr) == index.freq else None
+    except ValueError:
+        return None
 
 
 def _build_index(content: tuple[Any, ...]) -> Any:

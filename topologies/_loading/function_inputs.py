@@ -35,8 +35,11 @@ def complete_function_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]
     for name, key in _USERS_DATA:
         section = data.get(name)
         if isinstance(section, dict) and not is_json_data(section.get(key)):
-            section[key] = pack_input(section[key])
+            given, section[key] = section[key], pack_input(section[key])
             _require_storable(section[key], f"{name}.{key}")
+            if key == "rules" and not isinstance(given, Mapping):
+                expected = 'a table of public parameters, such as {"settings": your value}'
+                raise invalid(f"{name}.{key}", f"got a value of type {type(given).__name__}", expected)
     if any(find_parts(data["mechanism"].get("expected"), _is_packed_nan)):
         raise invalid("mechanism.expected", "got nan", "numbers other than NaN")
 

@@ -9,6 +9,7 @@ from vicinal.broker import codec
 from vicinal.errors import UserError
 from vicinal.node._async.history import CompleteHistory, Operation
 from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._user_code.instances import rebuild_if_known
 from vicinal.node._user_code.packing import pack, unpack
 
 if TYPE_CHECKING:
@@ -50,10 +51,14 @@ def read_history(directory: Path) -> CompleteHistory:
         content = codec.unpack(data, len(data), typed_arrays=True)
         if content["format"] not in (1, _FORMAT):
             raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
-        read_row = unpack if content["format"] == _FORMAT else _read_format_1
+        read_row = _unpack if content["format"] == _FORMAT else _read_format_1
         return CompleteHistory(Operation(**read_row(row)) for row in content["operations"])
     except codec.Malformed, KeyError, TypeError, ValueError:
         raise UserError(f"{path}: truncated, or not a history; {expected}") from None
+
+
+def _unpack(packed: object) -> Any:
+    return unpack(packed, rebuild_if_known)
 
 
 def _read_format_1(value: object) -> Any:
@@ -61,7 +66,7 @@ def _read_format_1(value: object) -> Any:
     if isinstance(value, tuple):
         tag, *items = value
         return (
-            unpack(value) if tag == OBJECT_TAG else _CONTAINERS_OF_FORMAT_1[tag](map(_read_format_1, items))
+            _unpack(value) if tag == OBJECT_TAG else _CONTAINERS_OF_FORMAT_1[tag](map(_read_format_1, items))
         )
     if isinstance(value, dict):
         return {key: _read_format_1(item) for key, item in value.items()}
