@@ -14,13 +14,19 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 UNMET_ASSUMPTIONS = "unmet_assumptions"  # check's name -> flaw
+_UNMET = "unmet"
 
 
 def check_assumptions(numbers: Mapping[str, Any]) -> list[Check]:
     """Return a failed check for each unmet assumption in a result's numbers."""
     reason = "the outcome must rest only on what the scenario states"
     flaws = numbers.get(UNMET_ASSUMPTIONS, {})
-    return [measured(name, 1.0, 0.0, reason, flaw, value="unmet") for name, flaw in flaws.items()]
+    return [measured(name, 1.0, 0.0, reason, flaw, value=_UNMET) for name, flaw in flaws.items()]
+
+
+def is_unmet_assumption(check: Check) -> bool:
+    """Return whether ``check_assumptions`` has made a check."""
+    return check.value == _UNMET
 
 
 def describe_exceeded_cap(spec: Scenario, prices: Iterable[Iterable[float]]) -> dict[str, str]:
