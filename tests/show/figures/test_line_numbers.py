@@ -244,7 +244,9 @@ def test_a_grid_has_a_row_of_chances_for_each_agent_and_frames_its_draw(axes):
 
 def test_positive_and_negative_layers_of_a_period_are_stacked_apart(axes):
     stacked = {"a": [2, -1], "b": [-3, 5], "c": [4, -6]}
-    chart = SimpleNamespace(stacked=stacked, lines={"net": [3, -2]}, colours={}, unit="kW", times=())
+    chart = SimpleNamespace(
+        widths=(), stacked=stacked, lines={"net": [3, -2]}, colours={}, unit="kW", times=()
+    )
     period_charts.draw_period_chart(chart, axes, 3.0)
     steps = [patch.get_data() for patch in axes.patches]
     assert_allclose([step.baseline for step in steps[:3]], [[0, 0], [0, 0], [2, -1]])

@@ -73,6 +73,7 @@ class Digest:
         reached: the hash of each variable, function and module of the user's that those reach, by its name.
         names: the global variables and attributes that the user's code mentions.
         texts: the strings and paths that were met.
+        names_in_functions: those of ``names`` that its functions mention, and not only its assignments.
         modules: the names of the modules that it holds, names or was defined in.
         imports: those that it may import. Only their files count, since they may not be loaded yet.
         variables: the variables that it reads, by their names in ``reached``.
@@ -83,6 +84,7 @@ class Digest:
     text: str = ""
     reached: dict[str, str] = field(default_factory=dict)
     names: set[str] = field(default_factory=set)
+    names_in_functions: set[str] = field(default_factory=set)
     texts: set[str] = field(default_factory=set)
     modules: set[str] = field(default_factory=set)
     imports: set[str] = field(default_factory=set)
@@ -341,6 +343,7 @@ class _Walker:
 
     def _add_code(self, code: CodeType) -> None:
         self._digest.names.update(code.co_names)
+        self._digest.names_in_functions.update(code.co_names)
         self.add(tuple(getattr(code, part) for part in _CODE_PARTS))
 
     def _add_name(self, definition: Any) -> bool:

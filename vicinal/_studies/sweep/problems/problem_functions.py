@@ -271,7 +271,7 @@ class ProblemFunctions:
         used = {name for name, state in _read_global_generators().items() if state != before[name]}
         if unseeded := used - self._seeded_generators:
             self._seeded_generators |= unseeded
-            if "seed" not in digest_value(function).names:  # as in `random.seed(...)`
+            if "seed" not in digest_value(function).names_in_functions:  # as in `random.seed(...)`
                 text = (
                     f"{argument}: the function draws from the global generator of {min(unseeded)}, so the "
                     "same seed may give another run; let it take seed, and pass that to networkx or to "
