@@ -38,7 +38,10 @@ def describe_incomplete_record(directory: Path) -> str | None:
     """Return a notice for whoever reads the record of a finished run, if it lacks rows or is missing."""
     if not (directory / "result.json").is_file():
         return None
-    notices = read_json_object(directory / "result.json").get("notices")
+    try:
+        notices = read_json_object(directory / "result.json").get("notices")
+    except UserError:  # the record can be read without it, and whoever needs the result reports the damage
+        notices = None
     gap = find_notice_of_gap(notices) if isinstance(notices, list) else None
     if gap is None or is_ignored(load_for_display(directory), gap):
         return describe_missing_record(directory)
