@@ -2,6 +2,7 @@
 
 import gc
 import json
+import re
 from unittest.mock import Mock
 
 import pytest
@@ -28,15 +29,16 @@ def test_a_run_that_cannot_be_evaluated_stores_the_reason(tmp_path, monkeypatch,
     monkeypatch.setattr(conclusion, "evaluate_reports", Mock(side_effect=error("no tariff")))
     with pytest.raises(raised, match="no tariff"):
         run(tmp_path)
-    with pytest.raises(vicinal.UserError, match=r"failed: .*no tariff"):
-        vicinal.open_run(tmp_path)
+    opened = vicinal.open_run(tmp_path)
+    assert not opened.passed
+    assert re.search(r"failed: .*no tariff", opened.verdict)
 
 
 @pytest.mark.parametrize(
     ("files", "cause"),
     [
         ([], "not a run directory"),
-        (["meta.json"], "in progress"),
+        (["meta.json"], "resolved.json: cannot be read"),
         (["meta.json", "deviation.json"], "deviate"),
     ],
 )

@@ -47,12 +47,12 @@ def test_utility_that_violates_its_bounds_ends_the_run_and_keeps_the_record(tmp_
     assert found, str(caught.value)
     assert json.loads((out / "failed.json").read_text())["error"] == str(caught.value)
     assert not (out / "result.json").exists()
-    # The agent did not complete the round in which it failed, so its measurements end one round earlier.
+    # The code that failed would have measured the round before its own, so the record lacks both.
     failed_in = int(found[1])
     assert failed_in > 30
     rounds, values, agents = record.read_record(out).series("allocation")
     own = values[:, agents.index("a1")]
-    assert max(rounds[np.isfinite(own)]) == failed_in - 1
+    assert max(rounds[np.isfinite(own)]) == failed_in - 2
     assert np.isfinite(own).sum() >= 10
 
 

@@ -102,7 +102,7 @@ def test_a_package_that_is_missing_is_broken_or_absent() -> None:
     optional = software_checks.check_package("no-such-package-here", ">=1", "plot")
     assert (optional.verdict, optional.todo) == (
         "absent",
-        f"for figures: {install_command('matplotlib>=3.8')}",
+        f"for figures: {install_command('matplotlib>=3.10.7')}",
     )
 
 
@@ -176,4 +176,4 @@ def test_external_broker_is_not_started(tmp_path: Path) -> None:
 def test_an_installation_command_is_printed_on_one_line(capsys, monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "60")
     doctor_command._print_diagnoses([software_checks.check_package("no-such-package-here", ">=1", "check")])
-    assert f"\n    {install_command('cvxpy>=1.5', 'clarabel>=0.11')}\n" in capsys.readouterr().out
+    assert f"\n    {install_command('cvxpy>=1.8', 'clarabel>=0.11')}\n" in capsys.readouterr().out

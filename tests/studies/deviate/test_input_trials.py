@@ -145,7 +145,9 @@ def moody():
 
 
 def test_a_run_counts_despite_a_broken_claim_but_not_if_it_does_not_finish(moody):
-    assert [x for x in ("dear", "unfinished", "stalled", "exit") if try_entry(moody, x)] == ["dear"]
+    assert [x for x in ("dear", "unfinished", "stalled", "exit") if try_entry(moody, x) is not None] == [
+        "dear"
+    ]
 
 
 @pytest.mark.parametrize("report", ["banned", "unknown"])

@@ -47,7 +47,7 @@ def install_extra_command(extra: str) -> str:
 def advise_installing_cvxpy() -> str:
     """Say how to get the extra ``check``. cvxpy needs osqp, which has no build for Python 3.15."""
     if sys.version_info < (3, 15):
-        return f"install them with: {install_extra_command('check')}"
+        return install_extra_command("check")
     python = "py -3.14" if os.name == "nt" else "python3.14"
     programs = os.path.join("check-env", "Scripts" if os.name == "nt" else "bin", "")
     return (
