@@ -14,7 +14,7 @@ from importlib.util import find_spec
 # The packages of the extras that users install, as in pyproject.toml.
 EXTRA_REQUIREMENTS = {
     "plot": ("matplotlib>=3.10.7",),
-    "compose": ("cryptography>=46", "pyyaml>=6.0.3"),
+    "compose": ("cryptography>=46", "packaging>=25", "pyyaml>=6.0.3"),
     "check": ("cvxpy>=1.8", "clarabel>=0.11"),
     "convex": ("clarabel>=0.11", "scipy>=1.16.1"),
     "page": ("starlette>=0.49", "uvicorn>=0.38"),
