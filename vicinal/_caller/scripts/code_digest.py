@@ -303,8 +303,10 @@ class _Walker:
         elif kind is set:
             self._add_members(value)
         elif kind is np.ndarray and not value.dtype.hasobject:
-            self._write((str(value.dtype), value.shape))
-            self.sha.update(value.tobytes())
+            # A broadcast view repeats its entries, and may be far larger than the memory.
+            stored = value[(*(slice(None if stride else 1) for stride in value.strides), ...)]
+            self._write((str(value.dtype), value.shape, stored.shape))
+            self.sha.update(stored.tobytes())
         elif issubclass(kind, nx.Graph):
             self._add_graph(value)
         elif issubclass(kind, ModuleType):
