@@ -1,5 +1,6 @@
 """Pass a test's change of a value on to an agent's copy, of which the agent may hold any part."""
 
+import queue
 from collections import deque
 from collections.abc import Callable, Container
 from typing import Any
@@ -33,6 +34,9 @@ class Update:
             self._update_dict(own, before, after)
         elif isinstance(own, list | deque):
             self._update_sequence(own, list(before), list(after))
+        elif isinstance(own, queue.Queue):  # its locks must stay together
+            self._update_sequence(own.queue, list(before.queue), list(after.queue))
+            own.unfinished_tasks += after.unfinished_tasks - before.unfinished_tasks
         elif isinstance(own, set):
             own.difference_update(before - after)
             own.update(after - before)

@@ -29,6 +29,7 @@ from vicinal.node._own_variables import generators
 from vicinal.node._own_variables.copies import Copies, TooLarge, is_constant
 from vicinal.node._own_variables.current import CURRENT, OwnVariables
 from vicinal.node._own_variables.places import Place, Places
+from vicinal.node._own_variables.settled import SettledObjects
 from vicinal.node._own_variables.updates import Update
 from vicinal.node._own_variables.uses import ADDING_METHODS, only_add
 from vicinal.node._shared_state.contents import fingerprint, is_opaque_iterator, list_parts
@@ -121,6 +122,9 @@ class Variables:
         self._fixed: dict[Place, object] = {}
         self._uncopied: list[Place] = []
         self._watched: list[tuple[str, Callable[[], object], object]] = []  # label, summary, its first value
+        self._settled = SettledObjects(places, self.code.is_users_class, self._kept)
+        for place in self.places.values():
+            self._keep_settled(place.label, place.read())
         read = {id(place.read()) for place in self.places.values() if not only_add(place.uses)}
         overlapping = _find_overlapping_arrays(place.read() for place in self.places.values())
         for place in self.places.values():
@@ -140,6 +144,10 @@ class Variables:
             if not is_constant(owner, self._kept):  # no variable holds it, so nothing can be swapped
                 self._share_uncopied(f"the {type(owner).__name__} object", owner)
         return [*places.objects.values(), *(x for copies in self.own.values() for x in copies.constants)]
+
+    def _keep_settled(self, label: str, value: object) -> None:
+        if settled := self._settled.keep(value):
+            self._share_uncopied(label, settled)
 
     def _is_fixed(self, place: Place) -> bool:
         value = place.read()
@@ -250,7 +258,10 @@ class Variables:
         def copy_result(*arguments: object, **keywords: object) -> object:
             if not is_constant((*arguments, *keywords.values()), self._kept):
                 return function(*arguments, **keywords)  # it is about an object of this agent
-            with OwnVariables(swaps, [cached] * len(swaps), self.lock).swapped_in():
+            with contextlib.ExitStack() as stack:
+                if self.lock.acquire(blocking=False):  # an agent's thread would wait for its step for ever
+                    stack.callback(self.lock.release)
+                    stack.enter_context(OwnVariables(swaps, [cached] * len(swaps), self.lock).swapped_in())
                 result = cached(*arguments, **keywords)
             if is_constant(result, self._kept):
                 return result
@@ -260,11 +271,14 @@ class Variables:
                     self._copy_result(f"a result of {cached.__name__}", result),
                 )
             _, copies = self._results[id(result)]
+            if copies is not None and copies.generators:  # its copies would all give the same numbers
+                return function(*arguments, **keywords)
             return result if copies is None else copies.make()
 
         return copy_result
 
     def _copy_result(self, label: str, result: object) -> Copies | None:
+        self._keep_settled(label, result)
         try:
             return self._copy(result, is_limited=True)
         except TooLarge as error:

@@ -147,7 +147,7 @@ def test_a_memo_with_a_flag_passes_in_silence(call, caplog):
         await asyncio.sleep(2)
 
     call(agent)
-    assert (squares, caplog.messages) == (None, [])
+    assert (squares is None, caplog.messages) == (call is not simulate, [])  # a test keeps what it reads
 
 
 def build_counting_agent(holders):
@@ -443,3 +443,34 @@ def test_the_command_line_replays_a_trial_and_takes_its_advice(tmp_path, capsys,
     advice = shlex.split(output.partition("its own, add ")[2].partition("\n")[0])
     assert main([*command, *advice]) == 0
     assert main(shlex.split(output.rpartition("replay: vicinal ")[2])) == 1
+
+
+def test_a_simulation_shares_the_local_variables_that_lead_to_its_tests_verdict():
+    leaders, usurpers = {}, []
+
+    async def agent(node):
+        if 1 in leaders:
+            usurpers.append(node.id)
+        leaders[1] = node.id
+
+    vicinal.Simulation(PATH, agent).run()
+    assert len(usurpers) == 2
+
+
+def test_an_agent_takes_each_command_of_its_test_once():
+    fire = False
+
+    async def agent(node):
+        nonlocal fire
+        node.state["shots"] = 0
+        while node.id == 0:
+            if fire:
+                fire = False
+                node.state["shots"] += 1
+            await asyncio.sleep(0.1)
+
+    with vicinal.Simulation(PATH, agent) as simulation:
+        for _ in range(2):
+            fire = True
+            simulation.advance(0.2)
+        assert simulation.states[0]["shots"] == 2

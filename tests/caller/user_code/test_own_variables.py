@@ -208,3 +208,58 @@ def test_a_mechanisms_class_attribute_is_each_agents_own(user_module):
     """)
     result = vicinal.run(PATH, module.Auction, private={0: 1.0, 1: 2.0, 2: 3.0}, lockstep=True, out=False)
     assert np.ravel(list(result.allocation.values())).tolist() == [1, 1, 1]
+
+
+def test_each_agent_makes_its_own_cached_generator(write_module):
+    module = write_module("@functools.cache\ndef rng(): return np.random.default_rng()", "", "rng().random()")
+    assert len(set(run(module.protocol, lockstep=True).values.values())) == 3
+
+
+ITEMS = "class Item:\n  def __init__(self, k): self.k = k\nITEMS = [Item(k) for k in range(4)]\n"
+
+
+@pytest.mark.parametrize(
+    ("top", "read"),
+    [
+        (ITEMS + "PRICE = {x: [float(k) for k in range(3000)] for x in ITEMS}", "PRICE[ITEMS[i]][1] == 1"),
+        (ITEMS + "@functools.cache\ndef pick(k): return ITEMS[k]", "pick(i) in ITEMS"),
+        ("class M:\n  def __getstate__(self): return {}\nX = [M()]\nX[0].w = [[3]]", "X[0].w == [[3]]"),
+        (
+            "class T(collections.defaultdict):\n  def __init__(self): super().__init__(int)\nX = T()",
+            "X[i] == 0",
+        ),
+        (
+            "from concurrent.futures import ThreadPoolExecutor as Pool\n@functools.cache\ndef f(k): return k",
+            "Pool(1).submit(f, i).result(timeout=20) == i",
+        ),
+        ("import tempfile\nX = tempfile.NamedTemporaryFile()", "X.write(b'x') == 1"),
+    ],
+)
+def test_a_value_that_agents_only_read_is_not_damaged_by_its_copy(write_module, top, read):
+    module = write_module(top, "", read)
+    for _ in range(2):
+        result = run(module.protocol, lockstep=True)
+        assert (set(result.values.values()), result.passed) == ({"True"}, True)
+    getattr(getattr(module, "X", None), "close", int)()
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_no_process_or_project_gets_the_inputs_that_no_agent_reads(user_module, tmp_path):
+    data = user_module("SCALE = 1\nprivate = None")
+    module = user_module(f"""
+        import {data.__name__} as data
+        from vicinal import Say
+        LOG = []
+        def protocol(config):
+            LOG.append(config.private * data.SCALE)
+            yield Say(0)
+            return eval("str((LOG, data.private))")
+    """)
+    private = {k: 70.25 + k for k in range(3)}
+    data.private = list(private.values())
+    run(module.protocol, private=private, lockstep=True)
+    result = run(module.protocol, private=private, hosts=3)
+    assert (result.values[0], result.passed, len(module.LOG)) == ("([70.25], None)", True, 3)
+    vicinal.compose(PATH, module.protocol, private=private, out=tmp_path / "project")
+    assert not any("71.25" in file.read_text() for file in (tmp_path / "project").glob("*.py"))

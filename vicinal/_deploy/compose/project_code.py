@@ -18,6 +18,7 @@ from vicinal._caller.scripts.secret_texts import read_secrets_of_code
 from vicinal._caller.scripts.source_module import USE_MODULE, ModuleWriter
 from vicinal._caller.threads.caller import list_waiting_imports
 from vicinal.errors import UserError
+from vicinal.node._own_variables.unread import hide_unread_values
 from vicinal.node._shared_state.contents import list_parts
 from vicinal.node._shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.classes import FOREIGN, find_class
@@ -77,7 +78,22 @@ def collect_code(
     classes = {path: value for path, value in objects.items() if isinstance(value, type)}
     functions = [path for path in objects if path not in classes]
     _refuse_all_inputs(AgentCode(functions, list(classes.values())), input_tables)
+    with hide_unread_values(functions, list(classes.values())):
+        code, bundle = _write_code(loaded, sections, module, objects, secrets)
+    code.notices += _describe_copied_inputs(bundle, input_tables)
+    return code
 
+
+def _write_code(
+    loaded: LoadedScenario,
+    sections: dict[str, Any],
+    module: str,
+    objects: dict[str, Any],
+    secrets: SecretTexts,
+) -> tuple[ProjectCode, UserCodeBundle]:
+    """Return the code of a project, and the user's files in it. ``module`` is to hold the script's code."""
+    classes = {path: value for path, value in objects.items() if isinstance(value, type)}
+    functions = [path for path in objects if path not in classes]
     secrets.keep(read_secrets_of_code(loaded._bundle))
     secrets.allow([*loaded.nodes, *loaded.nodes.values()])
     writer = ModuleWriter(objects.values(), secrets)
@@ -109,17 +125,17 @@ def collect_code(
         notices.append(Notice("interpreted-input", f"{module}.py states the present value of {names}"))
     code = b"\n".join(bundle.contents.values()).decode(errors="replace")
     notices += surroundings.describe_lost_settings(bundle.imports, code)
-    notices += _describe_copied_inputs(bundle, input_tables)
     # These texts are handed out anyway, so the scenario may repeat them.
     secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
     secrets.allow([*loaded._user_code_paths(), *(f"{module}:{name}" for name in writer.values)])
-    return ProjectCode(
+    project = ProjectCode(
         renamed,
         secrets,
         files,
         _list_needed_packages(bundle, imported, sections),
         list(dict.fromkeys(notices)),
     )
+    return project, bundle
 
 
 def _assign_current_values(

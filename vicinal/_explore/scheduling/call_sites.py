@@ -74,10 +74,14 @@ def is_outside_program(tools: Collection[str], is_own: Callable[[str, str], bool
     return False
 
 
+def list_user_frames() -> list[FrameType]:
+    """Return the frames of the user's calling functions."""
+    return [frame for frame in _agent_frames() if is_user_file(frame.f_code.co_filename)]
+
+
 def list_user_scopes() -> list[dict[str, object]]:
     """Return the local and global variables of the user's calling functions, for a failure's replay line."""
-    frames = (frame for frame in _agent_frames() if is_user_file(frame.f_code.co_filename))
-    return [scope for frame in frames for scope in (dict(frame.f_locals), dict(frame.f_globals))]
+    return [scope for frame in list_user_frames() for scope in (dict(frame.f_locals), dict(frame.f_globals))]
 
 
 def read_argument(frame: FrameType, name: str) -> object:

@@ -1,0 +1,60 @@
+"""Find the variables through which the test that creates a ``Simulation`` may watch or steer its agents."""
+
+import dis
+import functools
+from collections.abc import Iterator
+from types import CodeType
+from typing import TYPE_CHECKING
+
+from vicinal._explore.scheduling.call_sites import list_user_frames
+from vicinal.node._own_variables.copies import is_constant
+from vicinal.node._user_code.instance_dict import read_instance_dict
+
+if TYPE_CHECKING:
+    from vicinal.node._own_variables.places import Place
+
+_CELL_ACCESSES = ("LOAD_DEREF", "STORE_DEREF")
+_GLOBAL_ACCESSES = ("LOAD_GLOBAL", "LOAD_NAME")
+
+
+class Caller:
+    """The variables of the user's functions that are running now."""
+
+    def __init__(self) -> None:
+        self._locals: list[tuple[str, object]] = []
+        self._used_later: list[tuple[str, object]] = []
+        for frame in list_user_frames():
+            own = {} if frame.f_locals is frame.f_globals else dict(frame.f_locals)
+            self._locals += own.items()
+            values = frame.f_globals | own
+            names = {name for offset, name in _list_accesses(frame.f_code) if offset > frame.f_lasti}
+            self._used_later += [(name, values[name]) for name in names & values.keys()]
+
+    def has(self, place: Place) -> bool:
+        """Return whether a variable is a local one of the caller, or holds the same object as one."""
+        return any(_is_same(place, *pair) for pair in self._locals)
+
+    def uses_later(self, place: Place) -> bool:
+        """Return whether the caller's code mentions a variable after the call that is in progress."""
+        return any(_is_same(place, *pair) for pair in self._used_later)
+
+
+def _is_same(place: Place, name: str, value: object) -> bool:
+    if place.label == name or (place.read() is value and place.has_name(name)):
+        return True
+    if is_constant(value, ()):
+        return False
+    return place.read() is value or place.key[0] == id(read_instance_dict(value))
+
+
+@functools.lru_cache(maxsize=256)
+def _list_accesses(code: CodeType) -> list[tuple[int, str]]:
+    return [(x.offset, name) for x in dis.get_instructions(code) for name in _list_names(x, code)]
+
+
+def _list_names(instruction: dis.Instruction, code: CodeType) -> Iterator[str]:
+    if instruction.opname in (*_CELL_ACCESSES, *_GLOBAL_ACCESSES):
+        yield instruction.argval
+    elif "LOAD_FAST" in instruction.opname:
+        names = instruction.argval if type(instruction.argval) is tuple else [instruction.argval]
+        yield from (name for name in names if name not in code.co_cellvars)  # those only make a closure
