@@ -1,6 +1,7 @@
 """Reduce a value to a digest that is the same in every process in which the value has the same contents."""
 
 import copyreg
+import functools
 import hashlib
 import io
 import itertools
@@ -123,6 +124,8 @@ def _list_pickled_state(part: Any) -> list[object]:
     """Return what ``pickle`` would save of a library's object, or nothing if it has no such state."""
     if issubclass(type(part), Iterator):  # pickling those of `itertools` is deprecated
         return [repr(part)] if type(part) is itertools.count else []
+    if type(part) is functools.partial:  # its recipe shows whether anyone has looked at its `__dict__`
+        return [(part.func,), (part.func, part.args, part.keywords, vars(part) or None)]
     try:
         reduce = copyreg.dispatch_table.get(type(part))
         recipe = part.__reduce_ex__(4) if reduce is None else reduce(part)

@@ -149,6 +149,8 @@ def _list_instance_parts(value: Any) -> Iterable[object]:
     if is_pandas(value, "DataFrame", "Series"):  # it caches columns, and merges its blocks when it likes
         frame = value if value.ndim == 2 else value.to_frame()
         return frame.to_dict("tight"), list(map(str, frame.dtypes))
+    if kind is functools.partial:  # its pickle shows whether anyone has looked at its `__dict__`
+        return value.func, value.args, value.keywords, vars(value)
     if kind is property:
         return value.fget, value.fset
     if kind is functools.cached_property:
