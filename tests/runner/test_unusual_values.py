@@ -276,3 +276,11 @@ def test_a_trace_has_no_excluded_field(tmp_path):
 
     vicinal.run(PAIR, agent, virtual=True, trace=True, out=tmp_path / "run")
     assert '"Order(amount=3)"' in (tmp_path / "run" / "trace.jsonl").read_text()
+
+
+def test_an_input_that_becomes_a_list_gets_a_notice():
+    loads = pytest.importorskip("polars").Series([1, 2])
+    notices = []
+    result = vicinal.run(PAIR, echo, private={0: loads, 1: loads}, lockstep=True, warn=notices.append)
+    assert result.values[0] == [1, 2]
+    assert [notice.name for notice in notices if "Series arrives as a list" in notice] == ["changed-types"]

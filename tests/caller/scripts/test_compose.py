@@ -705,3 +705,14 @@ def test_a_stored_run_becomes_a_project_unless_its_code_was_a_scripts(script, ca
     assert main(["compose", "runs/module", "--out", "lesson"]) == 0
     assert (OUT / "helpers.py").exists()
     assert run_project().values == live.values
+
+
+def test_a_project_has_the_module_of_a_class_that_only_its_inputs_hold(script, compose):
+    Path("tariffs.py").write_text(
+        "import dataclasses\n@dataclasses.dataclass\nclass Tariff:\n    price: int\n"
+    )
+    study = script("from tariffs import Tariff\nasync def agent(node):\n    return node.private.price")
+    compose([(0, 1)], study.agent, private={0: study.Tariff(3), 1: study.Tariff(4)})
+    del sys.modules["tariffs"]
+    Path("tariffs.py").unlink()
+    assert run_project().values == {0: 3, 1: 4}

@@ -99,7 +99,10 @@ def _write_code(
     writer = ModuleWriter(objects.values(), secrets)
     renamed = _rename_script_paths(sections, module, writer)
     foreign = FOREIGN if loaded._runs_function else []
-    if foreign or any(path.startswith(SCRIPT_PREFIX) for path in classes):
+    homes = _list_modules_of_inputs(loaded, sections)
+    for name in homes:
+        writer.add(sys.modules[name], name)
+    if foreign or homes or any(path.startswith(SCRIPT_PREFIX) for path in classes):
         _import_agent_through(module, renamed["mechanism"], writer)
     imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
     # The second pass is for the values that the program has changed in its modules.
@@ -160,6 +163,13 @@ def _find_named_objects(loaded: LoadedScenario, sections: dict[str, Any]) -> dic
     paths = [path for path in loaded._user_code_paths() if not is_bundled(path)]
     with as_user_error(ValueError):
         return {path: _find_object(path) for path in (*_list_script_paths(sections), *paths)}
+
+
+def _list_modules_of_inputs(loaded: LoadedScenario, sections: object) -> list[str]:
+    """Return the user's modules that define the classes of the inputs. The agent need not import them."""
+    names = list_packed_names(sections) if loaded._runs_function else ()
+    modules = {name.partition(":")[0] for name in names if ":" in name and not name.startswith(SCRIPT_PREFIX)}
+    return sorted(x for x in modules - set(loaded._bundle.modules) if x in sys.modules and is_users_module(x))
 
 
 def _list_needed_packages(bundle: UserCodeBundle, paths: Iterable[str], sections: object) -> list[str]:
