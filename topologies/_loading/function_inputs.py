@@ -30,7 +30,7 @@ def complete_function_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]
     """
     labels = get_labels(data["mechanism"].get("expected"))
     names = [*map(str, nodes.values())]
-    if labels == names or set(labels).isdisjoint(names):  # they add nothing
+    if labels == names:  # they add nothing
         data["mechanism"] |= without_labels(data["mechanism"])
     for name, key in _USERS_DATA:
         section = data.get(name)

@@ -43,6 +43,11 @@ def get_labels(answer: object) -> list[str]:
     return answer.get(LABELS_TAG, []) if isinstance(answer, dict) else []
 
 
+def read_series_labels(value: Any) -> list[str]:
+    """Return the labels of a Series as text, and none for any other value."""
+    return name_keys(value.index) if hasattr(value, "iloc") and value.ndim == 1 else []
+
+
 def _pack_part(part: Any) -> Any:
     """Do as ``pack_input``, but without tags for tuples and keys, which the comparison does not need."""
     if hasattr(part, "iloc") and part.ndim > 1 and stays_array(part.to_numpy()):
