@@ -71,7 +71,7 @@ def _list_mentioned_functions(function: Any) -> Iterator[FunctionType]:
     for cell in function.__closure__ or ():
         with contextlib.suppress(ValueError):  # the variable is not assigned
             values.append(cell.cell_contents)
-    holders = [value for value in values if type(value) is ModuleType]
+    holders: list[object] = [value for value in values if type(value) is ModuleType]
     holders += type(getattr(function, "__self__", None)).__mro__
     values += [vars(holder).get(name) for holder in holders for name in names]
     yield from (x for x in values if type(x) is FunctionType and is_user_file(x.__code__.co_filename))

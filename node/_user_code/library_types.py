@@ -17,7 +17,10 @@ from vicinal.node._user_code.standard_types import (
     to_standard_zone,
 )
 
-_COMPLEX_TYPES = {np.dtype("f4"): np.dtype("c8"), np.dtype("f8"): np.dtype("c16")}
+_COMPLEX_TYPES: dict[np.dtype[Any], np.dtype[Any]] = {
+    np.dtype("f4"): np.dtype("c8"),
+    np.dtype("f8"): np.dtype("c16"),
+}
 _GRAPH_TYPES = ("Graph", "DiGraph", "MultiGraph", "MultiDiGraph")
 _INDEX_TYPES = (
     "Index",

@@ -326,7 +326,7 @@ def split_types(value: Any, *, is_state: bool = False) -> tuple[Any, Any]:
 
 
 def _split(value: Any, is_state: bool) -> tuple[Any, Any]:
-    kind = type(value)
+    kind: Any = type(value)
     if kind is float:
         is_text = math.isinf(value) or (is_state and math.isnan(value))
         return (str(value), ["infinity", None]) if is_text else (value, None)

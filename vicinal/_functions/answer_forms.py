@@ -145,7 +145,8 @@ def _to_containers(value: Any, other: Any = None) -> Any:
     """Return an array, a frame or an instance as lists and dicts, to be compared with ``other``."""
     if hasattr(value, "iloc") and isinstance(other, dict):
         return value.to_dict() if value.ndim == 1 else value.to_dict("index")
-    known = KNOWN_TYPES.get(name_known_type(type(value)) or "")
+    cls: Any = type(value)
+    known = KNOWN_TYPES.get(name_known_type(cls) or "")
     if isinstance(other, str) and known is not None and known.content_type is str:
         return known.read(value)  # a file can state a date or a path only as text
     while _is_compared_by_parts(value):

@@ -97,7 +97,7 @@ def _find_running_agent() -> AgentSources | None:
 
 def _find_agent_without_sockets() -> AgentSources | None:
     loop = get_running_loop_or_none()
-    sources: AgentSources | None = loop.agent_sources if type(loop) is VirtualLoop else None  # type: ignore[assignment]
+    sources: AgentSources | None = loop.agent_sources if type(loop) is VirtualLoop else None
     return sources if sources is not None and is_agents_own_call() else None
 
 
@@ -243,10 +243,10 @@ class _Bindings:
                 return
             own = [place for namespace in namespaces for place in self._search_namespace(namespace)]
             for namespace, name in (*self._standard_places, *own):
-                stand_in = self._by_id.get(id(namespace.get(name)))
-                if stand_in is not None and stand_in.name:
-                    self._replaced.append((namespace, name, stand_in))
-                    namespace[name] = stand_in
+                found = self._by_id.get(id(namespace.get(name)))
+                if found is not None and found.name:
+                    self._replaced.append((namespace, name, found))
+                    namespace[name] = found
 
     def restore(self, simulation: object) -> None:
         with self._lock:

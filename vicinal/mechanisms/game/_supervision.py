@@ -70,7 +70,6 @@ def play_with_stopping_rule(
     limit = sufficient_rounds(rules, bound, diameter)
     running = together(partial(play, limit or rules["stopping"].get("max_rounds")), stopping, resume)
     say = next(running)
-    result: PlayResult
     while True:
         if say.snapshot is not None:
             say.snapshot = (*setup, (say.snapshot, peak, previous) if window else say.snapshot)
