@@ -54,6 +54,8 @@ install_python() {
         command -v micromamba > /dev/null || { echo "micromamba: not found; it installs the Windows Python" >&2; exit 2; }
         micromamba create -y -q --platform win-64 -p "$base" -c conda-forge "python=$version"
     fi
+    # Wine 8 aborts in CopyFile2 and in queries of WMI. Where they are missing, shutil and platform do without.
+    printf '%s\n' 'import _winapi, sys' 'del _winapi.CopyFile2' 'sys.modules["_wmi"] = None' > "$base/Lib/sitecustomize.py"
     # As on a user's machine, the environment's python.exe only starts the real one, under another process id.
     [ -e "$venv/Scripts/pip.exe" ] || windows "$base/python.exe" -m venv "Z:$venv"
 }
