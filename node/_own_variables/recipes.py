@@ -23,7 +23,7 @@ def reduce_users_object(value: Any, users_classes: Container[int]) -> Any:
     return base.__new__, (kind,), (object.__getstate__(value), base, setting, contents), None, None, _fill
 
 
-def _fill(copy: Any, state: tuple[Any, Any, object, list[Any]]) -> None:
+def _fill(copy: Any, state: tuple[Any, Any, Any, list[Any]]) -> None:
     attributes, base, setting, contents = state
     table, slots = attributes if type(attributes) is tuple else (attributes, {})
     if table:

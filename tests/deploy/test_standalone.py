@@ -157,6 +157,7 @@ def test_the_agent_s_requirements_are_what_it_imports_and_the_project_s_own():
     }
     script = """
 import importlib, pkgutil, sys
+sys.modules["pytest"] = None  # the image lacks it, and numpy.testing imports it only if it can
 before = set(sys.modules)
 import vicinal.node._process.standalone, vicinal.node.__main__
 import vicinal.broker.builtin_client, vicinal.broker.aiomqtt_client

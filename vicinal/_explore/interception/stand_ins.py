@@ -96,8 +96,8 @@ def _find_running_agent() -> AgentSources | None:
 
 
 def _find_agent_without_sockets() -> AgentSources | None:
-    loop: Any = get_running_loop_or_none()
-    sources: AgentSources | None = loop.agent_sources if loop.__class__ is VirtualLoop else None
+    loop: object = get_running_loop_or_none()
+    sources: AgentSources | None = loop.agent_sources if type(loop) is VirtualLoop else None  # type: ignore[assignment]
     return sources if sources is not None and is_agents_own_call() else None
 
 
