@@ -162,12 +162,14 @@ def _knows_who_lives(net: Snapshot) -> bool:
 
 
 async def _producer(node: Node) -> None:
-    async def use() -> None:
-        await client.subscribe("ready", qos=1)
-        await anext(client.messages)
-        await _send_jobs(node, client)
-
-    await stay_connected(client := create_client(node), use)
+    # Each connection gets a new client, since one whose disconnection has timed out stays locked.
+    while True:
+        with contextlib.suppress(aiomqtt.MqttError):
+            async with create_client(node) as client:
+                await client.subscribe("ready", qos=1)
+                await anext(client.messages)
+                return await _send_jobs(node, client)
+        await asyncio.sleep(1)
 
 
 async def _worker(node: Node) -> None:
