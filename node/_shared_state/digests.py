@@ -23,6 +23,7 @@ MAX_PARTS = 100_000
 MAX_ITEMS = 20_000
 MAX_ARRAY_ENTRIES = 1_000_000
 
+_LONG_TEXT = 1000  # characters or bytes; a plain choice
 _SCALARS = frozenset((type(None), bool, int, float, complex, str, bytes))
 
 
@@ -35,8 +36,13 @@ def digest_value(value: object, is_users: Callable[[type], bool]) -> str:
     digest = hashlib.sha256()
     parts = [value]
     opened: dict[int, int] = {}  # id -> position in `parts`, which keeps the ids in use
+    long_texts: dict[int, bytes] = {}  # by id, since a list may hold one text very many times
     for position, part in enumerate(parts):
-        if type(part) in _SCALARS:
+        if (type(part) is str or type(part) is bytes) and len(part) > _LONG_TEXT:
+            if id(part) not in long_texts:
+                long_texts[id(part)] = hashlib.sha256(_encode_member(part)).digest()
+            digest.update(long_texts[id(part)])
+        elif type(part) in _SCALARS:
             digest.update(_encode_member(part))
         # Whether equal constants are one object depends on how their module was loaded.
         elif type(part) in (tuple, frozenset) or opened.setdefault(id(part), position) == position:

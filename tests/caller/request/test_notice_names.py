@@ -220,9 +220,11 @@ def test_the_notice_on_max_rounds_comes_while_an_endless_function_runs(mode):
 @pytest.mark.parametrize("ignored", [[], ["round-limit"]])
 @pytest.mark.parametrize("lockstep", [True, False])
 def test_a_sweep_gives_the_notice_on_max_rounds_during_a_long_run(lockstep, ignored, caplog, monkeypatch):
+    records = caplog.records  # a closure with `caplog` itself would make the sweep digest all of pytest
+
     def wait_for_notice(config):
         deadline = time.monotonic() + (1 if ignored else 30)
-        while not caplog.messages and time.monotonic() < deadline:
+        while not records and time.monotonic() < deadline:
             yield Say(1)
         raise TimeoutError  # so that no notice comes with a result
 
