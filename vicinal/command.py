@@ -30,10 +30,10 @@ def main() -> int:
 
 def _complete_users_files() -> None:
     """Complete the files of the user's code, which the skipped garbage collections would have closed."""
-    if getattr(sys.modules.get("vicinal.node.protocol.imports"), "requested_user_modules", None):
+    if getattr(sys.modules.get("vicinal.node._user_code.imports"), "requested_user_modules", None):
         from vicinal.node._process.unclosed_files import complete_files
 
         # The command has always loaded Arrow itself, so only the source shows whether the user needs it.
-        reloading = sys.modules.get("vicinal.topologies._user_code.reloading")
+        reloading = sys.modules.get("vicinal.node._user_code.modules.reloading")
         complete_files(with_arrow=reloading is None or reloading.is_in_users_files(b"pyarrow"))
         gc.freeze()

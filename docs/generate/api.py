@@ -89,7 +89,7 @@ _PAGES = {
 _INTERNAL = {
     "Result": "made of_play",
     "interface.plugins": """
-        find_registered_base find_slow_import forget_instances load_decision_builder names_async_agents
+        find_registered_base find_slow_import load_decision_builder names_async_agents
         reproduction reproductions section_models
         """,
     "node.consensus.counters": "is_counter_message",

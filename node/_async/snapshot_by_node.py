@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._async.conditions import Snapshot
 
 if TYPE_CHECKING:
-    from vicinal.node._user_code.nodes import Nodes
+    from vicinal.node._values.nodes import Nodes
 
 
 class _Mirrored(dict[str, Any]):

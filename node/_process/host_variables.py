@@ -3,11 +3,11 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._own_variables.current import CURRENT
-from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node._user_code.own_variables.current import CURRENT
+from vicinal.node.protocol._rules.agent_code import list_agent_code
 
 if TYPE_CHECKING:
-    from vicinal.node._own_variables.variables import Variables
+    from vicinal.node._user_code.own_variables.variables import Variables
     from vicinal.node.protocol.agent_config import AgentConfig
 
 # The key with which a runner's start message says whether the agents' code reaches a random generator.
@@ -20,7 +20,7 @@ def separate_variables(configs: Sequence[AgentConfig], start: Mapping[str, Any])
         return None
     if not (paths := list_agent_code(configs[0].rules, (config.private for config in configs))):
         return None
-    from vicinal.node._own_variables.variables import Variables
+    from vicinal.node._user_code.own_variables.variables import Variables
 
     variables = Variables(paths, agents=len(configs))
     if len(configs) > 1 or variables.has_generators:
@@ -35,7 +35,7 @@ def report_variables(
     warn: Callable[[str, str], None],
 ) -> None:
     """Give the notices on shared state. A runner gets the draws, to compare those of all its hosts."""
-    from vicinal.node._own_variables.generators import describe_common_draws
+    from vicinal.node._user_code.own_variables.generators import describe_common_draws
 
     variables.count_draws()
     draws = {label: sorted(agents) for label, agents in variables.draws.items()}

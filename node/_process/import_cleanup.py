@@ -12,8 +12,8 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
+from vicinal.node._user_code.imports import is_in_requested_package
 from vicinal.node._user_code.source_files import format_location, is_user_file
-from vicinal.node.protocol.imports import is_in_requested_package
 
 
 def leave_cleanup_to_caller(warn: Callable[[str], None]) -> None:

@@ -13,8 +13,8 @@ from itertools import chain, filterfalse
 from typing import Any
 
 from vicinal._base.system.import_time import FILE_CLOCK_LAG_NS
+from vicinal.node._user_code.imports import is_in_requested_package
 from vicinal.node._user_code.source_files import is_user_file
-from vicinal.node.protocol.imports import is_in_requested_package
 
 ARCHIVE_PACKAGES = ("gzip", "bz2", "lzma", "zipfile", "compression")
 # What these packages close is no output: temporary files, event loops and their transports.

@@ -1,1 +1,1 @@
-"""What a user's own code needs in every mode: its scripts, its declared classes and its nodes."""
+"""A user's code in every mode: finding, importing and copying it, and giving each agent its own variables."""

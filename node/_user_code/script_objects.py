@@ -23,3 +23,9 @@ def find_script_path(target: object) -> str | None:
     """Return the ``__main__:name`` of an object in the current call or in ``script_objects``, or None."""
     given = [entry for entry in get_given_objects().items() if entry[0].startswith(SCRIPT_PREFIX)]
     return next((path for path, known in (*given, *list(script_objects.items())) if known is target), None)
+
+
+def function_name(function: object) -> str:
+    """Return the name of a function, also if ``functools.partial`` wraps it."""
+    function = getattr(function, "func", function)
+    return getattr(function, "__name__", type(function).__name__)

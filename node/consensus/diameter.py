@@ -3,7 +3,7 @@
 from collections.abc import Generator
 
 from vicinal._base.spelling import format_count
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import IDS

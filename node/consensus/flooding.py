@@ -5,7 +5,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
 from vicinal.node.protocol.shapes import ID, exactly, integer, many, reals, row
 

@@ -5,7 +5,7 @@ ratio consensus on sparse graphs.
 import math
 from collections.abc import Generator, Mapping, Sequence
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,

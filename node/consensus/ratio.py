@@ -7,7 +7,7 @@ from collections.abc import Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,

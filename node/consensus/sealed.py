@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.survey import MAX_AGENTS, survey
 from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.agent_config import AgentId

@@ -7,7 +7,7 @@ without a bound on the diameter.
 
 from collections.abc import Generator
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
 from vicinal.node.protocol.shapes import IDS, integer, row
 

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Generator, Iterable, Mapping, Sequence
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError

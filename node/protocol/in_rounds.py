@@ -8,7 +8,7 @@ the driver provides none, so that a round-based stopping rule can end an asynchr
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._user_code.node_order import sort_nodes
+from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import Accepts, Heard, Say
 
 if TYPE_CHECKING:

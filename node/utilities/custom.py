@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
+from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.source_files import format_user_error_location
-from vicinal.node.protocol.imports import import_object
 from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, format_vector
 from vicinal.node.utilities.gradient_checker import GradientChecker
 from vicinal.node.utilities.inversion import (

@@ -18,7 +18,7 @@ from vicinal.broker._body_size import (
     measure_integer,
     measure_vector,
 )
-from vicinal.node._user_code.packing import pack, unpack
+from vicinal.node._values.packing import pack, unpack
 
 WIRE = codec.FunctionFormat(typed_arrays=True)
 FLOATS = st.floats(-1e29, 1e29)

@@ -10,7 +10,7 @@ from vicinal._base.spelling import spell_options_as_flags
 from vicinal._deploy.compose import build_context
 from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal._deploy.project_writer import read_variable
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 from vicinal.topologies import load_scenario
 
 SCENARIO = """

@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
-from vicinal.node._user_code.given_graph import GivenGraph
+from vicinal.node._values.given_graph import GivenGraph
 
 
 def in_rounds(config):

@@ -19,7 +19,7 @@ from vicinal.node._process.async_agents import start_wave
 from vicinal.node._process.async_agents.clock import RunClock
 from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 from vicinal.node._process.ticker import tick_agents_forever
-from vicinal.node._user_code.nodes import tell_nodes
+from vicinal.node._values.nodes import tell_nodes
 from vicinal.node.protocol.errors import AgentError
 
 pytestmark = pytest.mark.asyncio

@@ -14,7 +14,7 @@ from vicinal.broker import codec
 from vicinal.node._async import port as port_module
 from vicinal.node._async.port import Port, describe_flood
 from vicinal.node._async.store import MAX_STORE_BYTES
-from vicinal.node._user_code.packing import unpack
+from vicinal.node._values.packing import unpack
 
 
 async def agent(node):

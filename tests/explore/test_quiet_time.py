@@ -12,7 +12,7 @@ import pytest
 
 import vicinal
 from vicinal._explore.scheduling.clock import VirtualClock
-from vicinal.node._own_variables.variables import Variables
+from vicinal.node._user_code.own_variables.variables import Variables
 from vicinal.runner._async_runs.recording import Recording
 
 YEAR = 365 * 86_400

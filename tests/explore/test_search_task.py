@@ -9,7 +9,7 @@ from vicinal import explore
 from vicinal._explore.arguments import build_setup
 from vicinal._explore.searching import search_task, seed_pool
 from vicinal._explore.searching.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
-from vicinal.node._shared_state.comparison import VariableDigests
+from vicinal.node._user_code.shared_state.comparison import VariableDigests
 
 ANSWER = 1
 EXPECTED = 1

@@ -15,11 +15,11 @@ import networkx as nx
 
 from tests.harness.network import NetworkMembers, ProtocolOf, refuse_async_agent
 from vicinal._base.spelling import choose_spelling
-from vicinal._caller.scripts.copying import copy_script_code
-from vicinal.interface._lookup.importable import assign_import_path, find_import_root
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.given_code import keep_given_code
-from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
+from vicinal.node._user_code.importable import assign_import_path, find_import_root
+from vicinal.node._user_code.imports import DEFAULT_PROTOCOL, import_object
+from vicinal.node._user_code.scripts.copying import copy_script_code
 from vicinal.runner._launch.faults.link_cuts import read_cut_links, write_cut_links
 from vicinal.topologies._graphs.connectivity import is_strongly_connected
 from vicinal.topologies._networks.graph_configs import RUN

@@ -13,7 +13,7 @@ from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.interface import plugins, registry
 from vicinal.interface._declarations.overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.mechanism import get_protocol_guarantees
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 from vicinal.runner._check.run_checks import verify_run_directory
 
 PACKAGE = "copied_mechanisms"

@@ -14,6 +14,7 @@ from vicinal._cli.entry_point import main
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import check_scenario, validator_fuzzing
 from vicinal.mechanisms.testing.scenario_checks import _check_no_slow_imports
+from vicinal.node._user_code.instance_caches import forget_instances
 from vicinal.node.protocol import AgentConfig, Say
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 
@@ -171,12 +172,12 @@ def installed(monkeypatch):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731
         monkeypatch.setattr(plugins, "_entry_points", lambda: SimpleNamespace(select=asked))
         plugins._plugin_locations.cache_clear()
-        plugins.forget_instances()
+        forget_instances()
 
     yield install
     monkeypatch.undo()
     plugins._plugin_locations.cache_clear()
-    plugins.forget_instances()
+    forget_instances()
 
 
 def test_a_name_that_is_taken_is_refused_with_both_packages(installed):

@@ -12,7 +12,7 @@ import pandas as pd
 import pytest
 
 import vicinal
-from vicinal._caller.user_code.user_state import copy_agent_code
+from vicinal._caller.scenario_code import copy_agent_code
 from vicinal.mechanisms import Mechanism, OutcomeSpec
 from vicinal.node._user_code.script_copy import ScriptCopy
 from vicinal.node.utilities import _fitted_slope

@@ -6,9 +6,9 @@ from types import ModuleType, SimpleNamespace
 import pytest
 
 from tests.runner.user_module import user_module as user_module
-from vicinal.node._own_variables.variables import Variables
-from vicinal.node._shared_state.comparison import describe_differences, digest_variables
-from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node._user_code.own_variables.variables import Variables
+from vicinal.node._user_code.shared_state.comparison import describe_differences, digest_variables
+from vicinal.node.protocol._rules.agent_code import list_agent_code
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ import numpy as np
 import pytest
 from scipy import sparse
 
-from vicinal.node._shared_state import digests
-from vicinal.node._shared_state.contents import fingerprint
+from vicinal.node._user_code.shared_state import digests
+from vicinal.node._user_code.shared_state.contents import fingerprint
 
 
 class Box:

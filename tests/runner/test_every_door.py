@@ -28,8 +28,8 @@ from pydantic import BaseModel, SecretStr
 import vicinal
 from tests.docs.blocks import DOCS
 from vicinal.broker import codec
-from vicinal.node._user_code.instances import UnreadableInstance
-from vicinal.node._user_code.packing import pack, unpack
+from vicinal.node._values.instances import UnreadableInstance
+from vicinal.node._values.packing import pack, unpack
 
 pd = pytest.importorskip("pandas")
 

@@ -16,7 +16,7 @@ from vicinal._results.judge.node_keys import has_same_keys_as_any
 from vicinal.agents import Register, linearizable
 from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
-from vicinal.node._user_code.nodes import key_to_json
+from vicinal.node._values.nodes import key_to_json
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -106,7 +106,7 @@ workspace = Workspace()
 HOST = """
 import sys
 from vicinal.node._process import ending
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 sys.path.append("site-packages")
 ending.expect_user_code(None, print)

@@ -6,9 +6,9 @@ from math import log
 import pytest
 
 import vicinal
-from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.interface.errors import Invalid
-from vicinal.topologies._user_code.loop_variables import check_loop_variables
+from vicinal.node._user_code.importable import assign_import_path
+from vicinal.node._user_code.loop_variables import check_loop_variables
 
 FACTORY = "def utility(weight):\n    return lambda q: weight * log(1 + q) - {0} * q\n"
 LOOP = "utilities = []\nfor w in (1, 2):\n    utilities.append(lambda q: w * log(1 + q) - COST * q)\n"

@@ -7,8 +7,8 @@ import pytest
 
 import vicinal
 from vicinal import Failure, Simulation
-from vicinal.node._user_code.attribute_values import TAG
-from vicinal.node._user_code.own_graph import digest_attributes
+from vicinal.node._values.attribute_values import TAG
+from vicinal.node._values.own_graph import digest_attributes
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

@@ -16,8 +16,8 @@ from vicinal.interface import plugins
 from vicinal.interface._lookup.hints import suggest_mechanism
 from vicinal.interface.errors import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_value
+from vicinal.topologies._loading.user_classes import name_mechanism_after_function
 from vicinal.topologies._loading.validation_errors import GENERATORS, fields_by_key, taught_fields
-from vicinal.topologies._user_code.loading import name_mechanism_after_function
 from vicinal.topologies.catalog import bundled
 from vicinal.topologies.model import Scenario, fill_default_plugins
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from vicinal.node._user_code.attribute_values import leave_out
+from vicinal.node._values.attribute_values import leave_out
 from vicinal.topologies._files.graph_data import (
     FileEdge,
     GraphData,

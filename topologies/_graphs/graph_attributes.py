@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node._user_code.attribute_values import ADVICE, TAG, leave_out, pack_attribute
-from vicinal.node._user_code.nodes import ATTRIBUTES
+from vicinal.node._values.attribute_values import ADVICE, TAG, leave_out, pack_attribute
+from vicinal.node._values.nodes import ATTRIBUTES
 from vicinal.topologies._graphs.connectivity import HOW_READ
 from vicinal.topologies._graphs.parallel_edges import (
     MergeRules,

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import invalid
-from vicinal.node._user_code.nodes import key_from_json, key_to_json
+from vicinal.node._values.nodes import key_from_json, key_to_json
 from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._graphs.edge_data import list_stated_nodes
 from vicinal.topologies._graphs.graph_attributes import collect_attributes, list_arcs

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
-from vicinal.node._user_code.attribute_values import leave_out, pack_attribute, unpack_attribute
+from vicinal.node._values.attribute_values import leave_out, pack_attribute, unpack_attribute
 from vicinal.topologies._files.graph_data import DIRECTED_ADVICE
 
 MergeRule = Literal["min", "max", "sum"]

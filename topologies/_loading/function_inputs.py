@@ -6,7 +6,7 @@ from typing import Any
 from vicinal._functions.answer_forms import get_labels, without_labels
 from vicinal.interface.errors import ScenarioError, invalid
 from vicinal.node._arrays.references import find_parts
-from vicinal.node._user_code.typed_json import PACKED_NAN, find_refusal, find_tag, is_json_data, pack_input
+from vicinal.node._values.typed_json import PACKED_NAN, find_refusal, find_tag, is_json_data, pack_input
 
 _USERS_DATA = (("mechanism", "rules"), ("mechanism", "expected"), ("environment", "values"))
 

@@ -5,7 +5,7 @@ import gc
 import hashlib
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies._files.snapshot import compute_once
+from vicinal._base.input_snapshot import compute_once
 from vicinal.topologies._graphs.generators import DeterministicGenerator, GraphGenerator
 from vicinal.topologies._loading.graph_building import build_any_graph
 

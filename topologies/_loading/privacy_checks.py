@@ -9,7 +9,7 @@ from vicinal.interface.errors import format_got, invalid
 from vicinal.interface.plugins import load_mechanism
 from vicinal.node._privacy.keyring import MAX_MASKED_AGENTS, MIN_PARTICIPANTS
 from vicinal.node._privacy.requirement import describe_missing_cryptography
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -10,9 +10,9 @@ from vicinal.interface._declarations.utility_parameters import infer_utility_fam
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_got, invalid, invalid_from_message
 from vicinal.interface.section import Section
+from vicinal.node._user_code.loop_variables import check_loop_variables
 from vicinal.node.protocol._rules.utility_tables import find_code_names, list_utility_functions
 from vicinal.topologies._sections.value_types import NO_FLOOR
-from vicinal.topologies._user_code.loop_variables import check_loop_variables
 
 if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.input_snapshot import suspend_snapshot
 from vicinal._functions.expected_answer import ExpectedAnswer
 from vicinal.topologies._files.array_files import read_array_files
-from vicinal.topologies._files.snapshot import suspend_snapshot
 from vicinal.topologies._loading.function_inputs import complete_function_inputs
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
 from vicinal.topologies._sections.key_paths import look_up

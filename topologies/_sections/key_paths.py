@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 from vicinal.interface.errors import ScenarioError, format_key_path
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
-from vicinal.node._user_code.nodes import key_from_json
-from vicinal.node._user_code.typed_json import add_key, find_tag, open_tuple
+from vicinal.node._values.nodes import key_from_json
+from vicinal.node._values.typed_json import add_key, find_tag, open_tuple
 
 _SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)|([^.]*)""")
 _INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")

@@ -11,8 +11,8 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.interface._lookup.importable import MODULE_NAME
 from vicinal.interface.section import Section
+from vicinal.node._user_code.importable import MODULE_NAME
 from vicinal.topologies._sections.value_types import (
     ID_RULE,
     AgentId,

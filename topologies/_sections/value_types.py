@@ -16,7 +16,7 @@ from pydantic_core import PydanticCustomError
 
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.section import Section as Section
-from vicinal.node._user_code.nodes import key_from_json
+from vicinal.node._values.nodes import key_from_json
 
 ID_RULE = "1 to 64 of the characters A-Z a-z 0-9 _ -"
 

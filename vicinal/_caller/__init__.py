@@ -1,1 +1,1 @@
-"""The program that calls vicinal: its arguments, its code and its threads."""
+"""The program that calls vicinal: its arguments, the code of its scenario, and its threads."""

@@ -9,7 +9,7 @@ from typing import Any
 
 from vicinal._show.python_progress import in_notebook
 from vicinal.errors import UserError, VicinalError
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 _SAVE_PAGE = 'save_page("run.html")'
 _GET_FAILURE = "import sys; failure = sys.last_value"

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal._explore.search_defaults import SEARCH_DEFAULTS
-from vicinal.node._async.agent_function import function_name
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.script_objects import function_name
 
 if TYPE_CHECKING:
     import os

@@ -10,10 +10,10 @@ import numpy as np
 
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.classes import can_declare, find_name
-from vicinal.node._user_code.data_limits import describe_excess
-from vicinal.node._user_code.instances import KNOWN_TYPES, name_known_type, show_plain
-from vicinal.node._user_code.standard_types import sort_members
-from vicinal.node._user_code.typed_json import are_plain_scalars, name_keys, pack_input, stays_array
+from vicinal.node._values.data_limits import describe_excess
+from vicinal.node._values.instances import KNOWN_TYPES, name_known_type, show_plain
+from vicinal.node._values.standard_types import sort_members
+from vicinal.node._values.typed_json import are_plain_scalars, name_keys, pack_input, stays_array
 
 # A Series is stored as {LABELS_TAG: its labels as text, "entries": its values}.
 LABELS_TAG = "vicinal:labels"

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from vicinal.node._user_code.nodes import Nodes
+from vicinal.node._values.nodes import Nodes
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import Heard, Say, shapes
 

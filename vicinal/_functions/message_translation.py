@@ -11,16 +11,16 @@ from vicinal._functions.body_packer import BodyPacker
 from vicinal._functions.imperfect_links import ImperfectLinks
 from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
 from vicinal.node._user_code.classes import name_classes_of_agent
-from vicinal.node._user_code.nodes import Nodes
-from vicinal.node._user_code.packing import pack_snapshot, unpack_body
-from vicinal.node._user_code.sent_floats import ORDINARY_LIMIT
-from vicinal.node._user_code.typed_json import holds_infinity, unpack_input
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._values.nodes import Nodes
+from vicinal.node._values.packing import pack_snapshot, unpack_body
+from vicinal.node._values.sent_floats import ORDINARY_LIMIT
+from vicinal.node._values.typed_json import holds_infinity, unpack_input
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
 from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol._stepping.declarations import ONE_WAY_SENDERS
 from vicinal.node.protocol.agent_config import ALL_SETTLED, NO_INPUT
-from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.shapes import IDS_ARE_NODES
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from vicinal.interface.errors import format_got, invalid
-from vicinal.node._user_code.typed_json import list_entries
+from vicinal.node._values.typed_json import list_entries
 
 # The form of each distribution's argument, for error messages.
 _DISTRIBUTIONS = {

@@ -7,7 +7,7 @@ from numpy import ndarray
 
 from vicinal._functions.message_translation import open_body
 from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.node._user_code.packing import BODY_TAG, KEYS_TAG, LIST_TAG, open_flat_list
+from vicinal.node._values.packing import BODY_TAG, KEYS_TAG, LIST_TAG, open_flat_list
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 import numpy as np
 
-from vicinal.node._user_code.attribute_values import unpack_attribute
+from vicinal.node._values.attribute_values import unpack_attribute
 from vicinal.topologies._graphs.layout import circular_layout, stress_layout
 
 if TYPE_CHECKING:

@@ -16,13 +16,13 @@ from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
+from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.script_objects import find_script_path
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
 from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol.errors import AgentError
-from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff

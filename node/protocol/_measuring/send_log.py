@@ -13,8 +13,8 @@ import numpy as np
 from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._body_size import measure_body
-from vicinal.node._user_code.nodes import Nodes
-from vicinal.node._user_code.packing import measure_tags
+from vicinal.node._values.nodes import Nodes
+from vicinal.node._values.packing import measure_tags
 from vicinal.node.protocol._measuring.cost_spans import CostSpans, split_packed_rows
 from vicinal.node.protocol._rules.links import find_links
 from vicinal.node.protocol._rules.wire_format import wire_format_of

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.node._user_code.config_copies import copy_config
-from vicinal.node._user_code.typed_json import unpack_input
+from vicinal.node._values.config_copies import copy_config
+from vicinal.node._values.typed_json import unpack_input
 from vicinal.node.protocol._rules.wire_format import wire_format_of
 
 if TYPE_CHECKING:

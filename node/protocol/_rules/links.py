@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node._user_code.nodes import Nodes
-from vicinal.node._user_code.own_graph import read_edges
+from vicinal.node._values.nodes import Nodes
+from vicinal.node._values.own_graph import read_edges
 from vicinal.node.protocol._rules.churn import Churn, Presence, find_churn
 from vicinal.node.protocol._rules.world import ACTING_KINDS, find_world
 

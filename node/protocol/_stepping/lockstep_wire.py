@@ -9,7 +9,7 @@ from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
 from vicinal.broker._body_size import LARGE_ARRAY_BYTES, measure_body
-from vicinal.node._user_code.packing import measure_tags
+from vicinal.node._values.packing import measure_tags
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message
 from vicinal.node.protocol._rules.stopping import is_settling

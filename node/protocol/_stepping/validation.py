@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
-from vicinal.node._user_code.packing import unpack_body
+from vicinal.node._values.packing import unpack_body
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._rules.stopping import is_settling
 from vicinal.node.protocol._short_repr import ShortRepr

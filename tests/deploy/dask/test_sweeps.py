@@ -12,12 +12,12 @@ import pytest
 
 import vicinal
 from vicinal import averages
-from vicinal._caller.scripts import pickler
 from vicinal._cli.entry_point import main
 from vicinal._studies.sweep.storing.finished_cells import FinishedCells
 from vicinal._studies.sweep.workers import connection, dispatcher, tasks
 from vicinal.errors import RunFailed, UserError
 from vicinal.mechanisms import Say
+from vicinal.node._user_code.scripts import pickler
 
 pytestmark = pytest.mark.processes
 

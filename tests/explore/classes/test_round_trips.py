@@ -17,9 +17,9 @@ import vicinal
 from tests.explore.classes.samples import Bid, Box, Entry, PreVote, Role, Vote, spell
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name
-from vicinal.node._user_code.instances import KNOWN_TYPES, UnreadableInstance, rebuild_plain
-from vicinal.node._user_code.packing import pack, unpack
-from vicinal.node._user_code.typed_json import pack_input, restore_types, split_types, unpack_input
+from vicinal.node._values.instances import KNOWN_TYPES, UnreadableInstance, rebuild_plain
+from vicinal.node._values.packing import pack, unpack
+from vicinal.node._values.typed_json import pack_input, restore_types, split_types, unpack_input
 
 T = TypeVar("T")
 INTEGERS = st.integers(-(2**63), 2**63)

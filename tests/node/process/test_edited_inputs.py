@@ -13,7 +13,7 @@ from tests.harness.network import Network
 from vicinal.interface.registry import protocol_of
 from vicinal.node._driver.store import DiskStore, StoredState
 from vicinal.node._process.stores import open_store
-from vicinal.node._user_code.nodes import Nodes, tell_nodes
+from vicinal.node._values.nodes import Nodes, tell_nodes
 from vicinal.node.protocol import AgentConfig
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 

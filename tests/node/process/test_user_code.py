@@ -12,7 +12,7 @@ from vicinal._base.build import build_id, describe_build_mismatch
 from vicinal.node._driver.store import StoredState
 from vicinal.node._process.stores import open_store
 from vicinal.node._process.user_code import prepare_user_code
-from vicinal.node._shared_state.comparison import digest_variables
+from vicinal.node._user_code.shared_state.comparison import digest_variables
 from vicinal.node._user_code.source_files import ModuleChanged
 
 SOURCE = b"RATE = 1\ndef protocol(config):\n    yield RATE\n"

@@ -10,6 +10,7 @@ import cloudpickle
 import pytest
 
 from vicinal.node._user_code import script_copy, source_files
+from vicinal.node._user_code.imports import extend_import_path, import_object
 from vicinal.node._user_code.script_copy import PYTHON_VERSION, ScriptCopy
 from vicinal.node._user_code.script_objects import (
     copied_cell_labels,
@@ -18,7 +19,6 @@ from vicinal.node._user_code.script_objects import (
     script_objects,
 )
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.imports import extend_import_path, import_object
 
 
 @pytest.mark.parametrize(

@@ -24,9 +24,9 @@ from vicinal._results.record.run_files.stored_view import (
     write_initial_view,
 )
 from vicinal.errors import UserError
-from vicinal.interface import plugins
 from vicinal.interface._run_data.record import Record
 from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
+from vicinal.node._user_code.instance_caches import forget_instances
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -148,7 +148,7 @@ def test_the_users_class_is_needed_only_if_its_run_has_no_view_and_no_result(use
     # As on another machine, the class cannot be imported.
     module = sys.modules.pop(mechanism["name"].__module__)
     Path(module.__file__).unlink()
-    plugins.forget_instances()
+    forget_instances()
     with stored_code_policy(no_code=True):
         stored = load_for_display(folder)
         assert (stored.family.name, stored.family.outcome) == (original.name, original.outcome)

@@ -10,8 +10,8 @@ from tests.runner.arrays.problems import assert_answer, pair_problem, write_scen
 from vicinal._cli.entry_point import main
 from vicinal.errors import UserError
 from vicinal.node._arrays.array_file import ArrayFile
+from vicinal.node._user_code.modules import bundle
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._user_code import bundle
 
 PROBLEM = pair_problem(2000)
 PROBLEM["rules"]["offset"] = PROBLEM["rules"]["offset"].astype(float)

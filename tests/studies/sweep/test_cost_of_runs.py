@@ -8,12 +8,12 @@ import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._base.input_snapshot import use_snapshot
 from vicinal._base.system.memory import MEMORY_LIMIT_VARIABLE, MemoryLimit
 from vicinal._results.record.measurements import arrow, parquet
 from vicinal._results.record.recording import lockstep_recorder
 from vicinal.mechanisms.consensus.mechanism import Consensus
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._files.snapshot import use_snapshot
 from vicinal.topologies._loading import graph_building, last_graph, sizes
 
 FUNCTION = f"{__name__}:average"

@@ -19,9 +19,9 @@ from tests.studies.sweep.edited_study import (
     sweep,
     write,
 )
+from vicinal._base import input_snapshot as snapshot
 from vicinal.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
-from vicinal.topologies._files import snapshot
 
 pytestmark = pytest.mark.usefixtures("study")
 

@@ -9,8 +9,8 @@ import pytest
 
 import vicinal
 from tests.studies.sweep.edited_study import study  # noqa: F401
+from vicinal.node._user_code.modules import bundle
 from vicinal.node._user_code.source_files import is_user_file
-from vicinal.topologies._user_code import bundle
 
 PACKAGES = {
     "fast_solver": {"fast_solver/__init__.py": "from its_tool import GAIN", "fast_solver/core.abi3.so": ""},

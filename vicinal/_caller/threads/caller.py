@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from vicinal._caller.threads.stacks import list_unfinished_imports
+from vicinal.node._user_code.imports import BLOCKED_IMPORTS
 from vicinal.node.protocol._exceptions.user_traceback import find_debugger_quit
-from vicinal.node.protocol.imports import BLOCKED_IMPORTS
 
 
 def bind_to_caller[T](work: Callable[[], T]) -> Callable[[], T]:

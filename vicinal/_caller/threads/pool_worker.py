@@ -20,13 +20,13 @@ from vicinal._base.system.portability import limit_pool_size
 from vicinal._base.system.scratch import open_workers_folder, set_scratch_parent
 from vicinal._base.system.terminal import is_progress_announced, print_above_progress
 from vicinal._caller.request.notices import log_notice
-from vicinal._caller.scripts.main_guard import hide_unguarded_script
 from vicinal._caller.threads.hidden_interrupts import defer_interrupts
 from vicinal._caller.threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
 from vicinal.errors import Interrupted, RunFailed
-from vicinal.interface._lookup.importable import list_own_import_roots
 from vicinal.node._process import ending, unclosed_archives, unclosed_files
-from vicinal.node.protocol.imports import extend_import_path
+from vicinal.node._user_code.importable import list_own_import_roots
+from vicinal.node._user_code.imports import extend_import_path
+from vicinal.node._user_code.scripts.main_guard import hide_unguarded_script
 
 if TYPE_CHECKING:
     from ctypes import c_byte

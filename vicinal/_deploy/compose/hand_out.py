@@ -15,7 +15,6 @@ from vicinal._base.spelling import format_count, format_name_list, inherit_spell
 from vicinal._caller.request.keywords import AgentArgument, ProblemKeywords, Warn
 from vicinal._caller.request.notices import skip_ignored
 from vicinal._caller.request.ways import explain_keyword
-from vicinal._caller.scripts.secret_texts import SecretTexts
 from vicinal._deploy.compose.build_context import describe_copies
 from vicinal._deploy.compose.held_secrets import (
     describe_secrets,
@@ -34,15 +33,16 @@ from vicinal._deploy.compose.written_files import README, replace_files
 from vicinal._results.record.run_files.stored_arrays import explain_array_errors
 from vicinal._show.page.address import DEFAULT_PAGE_PORT, PAGE_PORT_VARIABLE
 from vicinal.errors import UserError
-from vicinal.interface._lookup.importable import assign_import_path
 from vicinal.node._user_code.given_code import keeps_given_code
+from vicinal.node._user_code.importable import assign_import_path
+from vicinal.node._user_code.scripts.secret_texts import SecretTexts
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner import api
+from vicinal.topologies._loading.user_objects import is_local_function
 from vicinal.topologies._python_api.agent_argument import list_conditions
 from vicinal.topologies._python_api.function_arguments import expects_graph
 from vicinal.topologies._sections.overrides import Overrides  # noqa: TC001 - for `get_type_hints`
-from vicinal.topologies._user_code.user_objects import is_local_function
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario

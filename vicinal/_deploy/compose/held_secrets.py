@@ -9,8 +9,8 @@ from vicinal._base.spelling import choose_spelling, format_name_list
 from vicinal._deploy.compose.written_files import DIGESTS_FILE, replace_files
 from vicinal._deploy.project_writer import foreign_file_error
 from vicinal.node._arrays.references import is_reference
-from vicinal.node._user_code.packing import KEYS_TAG, SET_TYPES
-from vicinal.node._user_code.typed_json import TUPLE_TAG, find_tag
+from vicinal.node._values.packing import KEYS_TAG, SET_TYPES
+from vicinal.node._values.typed_json import TUPLE_TAG, find_tag
 from vicinal.node.secret_values import (
     SECRET_TAG,
     SECRET_VALUES_FILE,
@@ -20,7 +20,7 @@ from vicinal.node.secret_values import (
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from vicinal._caller.scripts.secret_texts import SecretTexts
+    from vicinal.node._user_code.scripts.secret_texts import SecretTexts
 
 
 def hold_back_in_scenario(sections: dict[str, Any], places: Mapping[str, str], secrets: SecretTexts) -> Any:

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
 from vicinal._base.build import build_id
-from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy.compose.faults import PROXY_PORT, fault_injector_settings, find_fault_targets
 from vicinal._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
 from vicinal._results.record.run_files.stored_arrays import list_agents_arrays
@@ -16,7 +15,8 @@ from vicinal.broker import access, topics
 from vicinal.broker.transport import Address
 from vicinal.broker.workload import DEFAULT_WORKLOAD, Workload
 from vicinal.node._arrays.returned import attach_arrays
-from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
+from vicinal.node._user_code.imports import DEFAULT_PROTOCOL
+from vicinal.node._user_code.scripts.secret_texts import read_code_with_secrets
 from vicinal.runner._launch.broker_users import connection_credentials, create_agent_grant, create_host_grant
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, uses_local_delivery
 from vicinal.runner._launch.hosts.placement import place_agents

@@ -11,28 +11,28 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
 from vicinal._base.user_errors import as_user_error
-from vicinal._caller.scripts import surroundings
-from vicinal._caller.scripts.fresh_import import list_unequal_imports, refuse_difference
-from vicinal._caller.scripts.main_guard import is_script_unguarded
-from vicinal._caller.scripts.secret_texts import read_secrets_of_code
-from vicinal._caller.scripts.source_module import USE_MODULE, ModuleWriter
 from vicinal._caller.threads.caller import list_waiting_imports
 from vicinal.errors import UserError
-from vicinal.node._own_variables.unread import hide_unread_values
-from vicinal.node._shared_state.contents import list_parts
-from vicinal.node._shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.classes import FOREIGN, find_class
 from vicinal.node._user_code.given_code import get_given_objects
-from vicinal.node._user_code.library_types import LIBRARY_TYPES
+from vicinal.node._user_code.imports import ask_for_guard, import_object
+from vicinal.node._user_code.modules.bundle import UserCodeBundle, collect_user_files
+from vicinal.node._user_code.own_variables.unread import hide_unread_values
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
+from vicinal.node._user_code.scripts import surroundings
+from vicinal.node._user_code.scripts.fresh_import import list_unequal_imports, refuse_difference
+from vicinal.node._user_code.scripts.main_guard import is_script_unguarded
+from vicinal.node._user_code.scripts.secret_texts import read_secrets_of_code
+from vicinal.node._user_code.scripts.source_module import USE_MODULE, ModuleWriter
+from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
-from vicinal.node._user_code.typed_json import list_packed_names
-from vicinal.node.protocol.imports import ask_for_guard, import_object
+from vicinal.node._values.library_types import LIBRARY_TYPES
+from vicinal.node._values.typed_json import list_packed_names
 from vicinal.node.secret_values import SECRET_VALUES_FILE, format_secret_values
-from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
 
 if TYPE_CHECKING:
-    from vicinal._caller.scripts.secret_texts import SecretTexts
+    from vicinal.node._user_code.scripts.secret_texts import SecretTexts
     from vicinal.topologies import LoadedScenario
 
 _HEADER = '"""The code of the agents. Each `docker compose up` runs it with your latest edits."""'

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal._deploy.compose.build_context import CONTEXT_FOLDER, DOCKERFILE
 from vicinal._deploy.compose.setup_settings import SETUP_FILE
 from vicinal.errors import UserError
-from vicinal.topologies._user_code.bundle import digest_files
+from vicinal.node._user_code.modules.bundle import digest_files
 
 if TYPE_CHECKING:
     from pathlib import Path

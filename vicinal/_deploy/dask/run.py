@@ -16,7 +16,6 @@ from vicinal._base.user_errors import as_user_error
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.masked_runs import refuse_masked_sums
 from vicinal._caller.request.notices import NoticeCollector
-from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy import observe
 from vicinal._deploy.dask import brokers
 from vicinal._deploy.dask.hosts import WorkerHosts
@@ -29,8 +28,9 @@ from vicinal._results.record.run_files.stored_arrays import list_agents_arrays
 from vicinal.broker import access
 from vicinal.broker.transport import BrokerError
 from vicinal.errors import UserError
+from vicinal.node._user_code.imports import DEFAULT_PROTOCOL
+from vicinal.node._user_code.scripts.secret_texts import read_code_with_secrets
 from vicinal.node.protocol._rules.async_rules import INTERCEPT_NEEDS_SIMULATION
-from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 from vicinal.runner import api
 from vicinal.runner._launch.broker_users import connection_credentials, create_broker_grants
 from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages

@@ -11,11 +11,11 @@ from vicinal._deploy.machines.messages import Greeting, Receipt
 from vicinal.broker import topics
 from vicinal.node._driver.states import GONE
 from vicinal.node._process.standalone import StandaloneHost
-from vicinal.node._shared_state.entry_points import list_agent_code
+from vicinal.node._user_code.imports import extend_import_path, import_object
+from vicinal.node.protocol._rules.agent_code import list_agent_code
 from vicinal.node.protocol._rules.world import find_world
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.errors import AgentError, DuplicateAgent
-from vicinal.node.protocol.imports import extend_import_path, import_object
 
 if TYPE_CHECKING:
     from vicinal._deploy.machines.folders import Turn

@@ -31,7 +31,7 @@ from vicinal._deploy.secrets_folder import (
 )
 from vicinal.broker import access
 from vicinal.errors import UserError
-from vicinal.topologies._user_code.bundle import digest_files
+from vicinal.node._user_code.modules.bundle import digest_files
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from vicinal.node._user_code.nodes import Nodes
+from vicinal.node._values.nodes import Nodes
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig

@@ -7,11 +7,11 @@ from dataclasses import replace
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
-from vicinal._caller.scripts.copying import copy_value, find_current_values
 from vicinal._explore.setup import log_notice
 from vicinal.errors import UserError
-from vicinal.node._shared_state.comparison import describe_differences, digest_variables
-from vicinal.node._shared_state.variables import CACHED_FUNCTION, AgentCode
+from vicinal.node._user_code.scripts.copying import copy_value, find_current_values
+from vicinal.node._user_code.shared_state.comparison import describe_differences, digest_variables
+from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, AgentCode
 from vicinal.node._user_code.source_files import is_bundled
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal._base.notice import Notice
-from vicinal._caller.scripts.main_guard import is_script_unguarded
 from vicinal._caller.threads.pool_worker import (
     find_pool_obstacle,
     is_stopping,
@@ -21,6 +20,7 @@ from vicinal._caller.threads.pool_worker import (
 from vicinal._explore.errors import is_verdict
 from vicinal._explore.searching.explorer import Explorer
 from vicinal._explore.searching.search_task import NeedsOneProcess, SearchTask, VariablesDiffer
+from vicinal.node._user_code.scripts.main_guard import is_script_unguarded
 
 if TYPE_CHECKING:
     from vicinal._explore.exploration_summary import Exploration

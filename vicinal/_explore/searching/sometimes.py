@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.conditions import evaluate_condition, explain_result
+from vicinal.node._user_code.script_objects import function_name
 
 if TYPE_CHECKING:
     from vicinal.node._async.conditions import Condition, Snapshot

@@ -7,11 +7,11 @@ from types import CodeType
 from typing import TYPE_CHECKING
 
 from vicinal._explore.scheduling.call_sites import list_user_frames
-from vicinal.node._own_variables.copies import is_constant
 from vicinal.node._user_code.instance_dict import read_instance_dict
+from vicinal.node._user_code.own_variables.copies import is_constant
 
 if TYPE_CHECKING:
-    from vicinal.node._own_variables.places import Place
+    from vicinal.node._user_code.own_variables.places import Place
 
 _CELL_ACCESSES = ("LOAD_DEREF", "STORE_DEREF")
 _GLOBAL_ACCESSES = ("LOAD_GLOBAL", "LOAD_NAME")

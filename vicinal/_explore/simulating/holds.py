@@ -10,8 +10,8 @@ import numpy as np
 
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import DECLARED, find_name, list_family
-from vicinal.node._user_code.instances import UnreadableInstance, name_known_type, take_apart
-from vicinal.node._user_code.packing import unpack
+from vicinal.node._values.instances import UnreadableInstance, name_known_type, take_apart
+from vicinal.node._values.packing import unpack
 
 if TYPE_CHECKING:
     from vicinal.topologies.faults import HoldEvent

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal._explore.errors import Failure, is_verdict
 from vicinal._explore.setup import notice_once
 from vicinal._explore.sharing.variables import NOTICE_NAME
-from vicinal.node._async.agent_function import function_name
+from vicinal.node._user_code.script_objects import function_name
 
 if TYPE_CHECKING:
     from vicinal._explore.setup import Setup

@@ -11,7 +11,7 @@ from vicinal._explore.setup import notice_once, with_sharing
 from vicinal._explore.sharing.variables import NOTICE_NAME
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal._explore.simulating.trials import find_failing_trial
-from vicinal.node._own_variables.generators import describe_common_draws
+from vicinal.node._user_code.own_variables.generators import describe_common_draws
 
 if TYPE_CHECKING:
     from vicinal.node._async.conditions import Snapshot

@@ -17,7 +17,7 @@ from vicinal._functions.result_keys import JUDGED_ESTIMATES
 from vicinal._results.judge.units import read_declared_units
 from vicinal.interface._declarations.overrides import is_outdated
 from vicinal.interface.outcome import Column, ColumnLayout, NamedColumn, OutcomeTable
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.topologies._files.naming import replace_control_characters
 from vicinal.topologies._graphs.agent_names import name_agents_in

@@ -67,12 +67,12 @@ from vicinal.interface.game import FinishedRun
 from vicinal.interface.mechanism import Mechanism
 from vicinal.node._arrays.references import bind_to_folder
 from vicinal.node._user_code.given_code import get_given_objects
+from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.script_objects import find_script_path
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._measuring.evidence import RUN_FLAWS_KEY
 from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
 from vicinal.node.protocol._rules.utility_tables import find_scalar_utility
-from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.topologies._graphs.agent_names import name_agents_in_check
 

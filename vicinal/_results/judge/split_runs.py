@@ -13,7 +13,7 @@ from vicinal._results.judge.components import components_from_reports
 from vicinal.errors import RunFailed
 from vicinal.interface._agents.members_share import scale_rules_to_component
 from vicinal.interface._judging.missing_results import is_about_unheard
-from vicinal.node._user_code.nodes import ATTRIBUTES
+from vicinal.node._values.nodes import ATTRIBUTES
 from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.interface._run_data.record import Record
     from vicinal.interface.checks import Check
     from vicinal.interface.mechanism import Mechanism
-    from vicinal.node._user_code.given_graph import GivenGraph
+    from vicinal.node._values.given_graph import GivenGraph
 
     Reports = Mapping[str, Mapping[str, Any]]
 

@@ -11,10 +11,10 @@ from vicinal._results.record.measurements.estimate_targets import write_estimate
 from vicinal._results.record.run_files.directory import FORMAT, describe_build, write_json
 from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal.errors import UserError
+from vicinal.node._user_code.modules.bundle import digest_files
 from vicinal.node.secret_values import SECRET_TAG, SecretValues, locate_secret_values
 from vicinal.topologies._python_api.indented_json import dump_indented
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
-from vicinal.topologies._user_code.bundle import digest_files
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -54,9 +54,9 @@ from vicinal._show.figures.series import describe_run_line, ends_at_values, read
 from vicinal._show.figures.wrapping import wrap_text
 from vicinal._show.round_counts import describe_moves
 from vicinal.errors import UserError
-from vicinal.interface._lookup.importable import name_for_display
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.node._user_code.importable import name_for_display
 
 if TYPE_CHECKING:
     import os

@@ -20,7 +20,7 @@ from vicinal._show.page import result_summary
 from vicinal._show.page.frames import ConvergenceTarget
 from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
-from vicinal.interface._lookup.importable import name_for_display
+from vicinal.node._user_code.importable import name_for_display
 from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in
 from vicinal.topologies._loading.link_ids import name_links
 from vicinal.topologies._sections.fault_effects import Effect, has_effect

@@ -13,7 +13,7 @@ from vicinal._show.graph_layout import read_given_positions
 from vicinal._show.page.machine_paths import hide_folders
 from vicinal.errors import UserError
 from vicinal.node._driver.trace_text import describe
-from vicinal.node._user_code.attribute_values import unpack_attribute
+from vicinal.node._values.attribute_values import unpack_attribute
 from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies._graphs.layout import circular_layout
 

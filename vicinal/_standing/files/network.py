@@ -37,12 +37,12 @@ from vicinal.interface.errors import (
     invalid,
 )
 from vicinal.interface.section import Section
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 from vicinal.topologies import scenario
 from vicinal.topologies._loading.first_defaults import refuse_first_defaults
 from vicinal.topologies._loading.stored_scenarios import upgrade_stored_client
+from vicinal.topologies._loading.user_classes import name_mechanism_after_function
 from vicinal.topologies._sections.overrides import apply_overrides
-from vicinal.topologies._user_code.loading import name_mechanism_after_function
 from vicinal.topologies.model import Scenario, fill_default_plugins
 
 if TYPE_CHECKING:

@@ -14,7 +14,6 @@ from vicinal._base.notice import reword
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.notices import is_ignored, log_notice
 from vicinal._caller.request.ways import list_named_parameters, refuse_unknown_keywords
-from vicinal._caller.user_code.agent_traceback import with_short_traceback
 from vicinal._results.judge.result import Result
 from vicinal._results.judge.verdict_summary import summarise_verdict
 from vicinal._show.data_frame import arrow_to_frame, choose_frame_library
@@ -26,6 +25,7 @@ from vicinal.interface import plugins
 from vicinal.interface._lookup.hints import suggest_mechanism
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.node._user_code.given_code import keeps_given_code
+from vicinal.node.protocol._exceptions.agent_traceback import with_short_traceback
 from vicinal.topologies import LoadedScenario, ScenarioError
 from vicinal.topologies._files.array_files import names_users_function
 from vicinal.topologies._python_api import from_python

@@ -19,9 +19,10 @@ from vicinal._studies.sweep.planning.grid_functions import NamedGrid, label_func
 from vicinal._studies.sweep.planning.source import InlineScenario, SweepSource, locate_scenario
 from vicinal.errors import UserError
 from vicinal.node._arrays.references import list_files
-from vicinal.node._user_code.typed_json import pack_input
+from vicinal.node._values.typed_json import pack_input
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_value
+from vicinal.topologies._loading.user_objects import is_local_function
 from vicinal.topologies._python_api import from_python
 from vicinal.topologies._python_api.array_arguments import ArrayArguments
 from vicinal.topologies._python_api.edge_sources import names_graphs
@@ -43,7 +44,6 @@ from vicinal.topologies._sections.overrides import (
     tag_none,
     to_builtin_types,
 )
-from vicinal.topologies._user_code.user_objects import is_local_function
 
 _HOW_TO_VARY_GRAPHS = '. To compare graphs, name them, as in grid={"graph": {"ring": G1, "star": G2}}'
 _NAME_NUMBER = re.compile(r'__\d+(?="$)')  # as ``assign_import_path`` appends it

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.input_snapshot import use_snapshot
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.user_errors import as_user_error
 from vicinal._caller.request import limits as _limits
@@ -17,7 +18,6 @@ from vicinal._studies.sweep.running.cell import list_result_columns
 from vicinal._studies.sweep.storing.identity import SweepIdentity
 from vicinal.errors import UserError
 from vicinal.topologies import LoadedScenario, ScenarioError
-from vicinal.topologies._files.snapshot import use_snapshot
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -14,7 +14,7 @@ from numpy import ndarray  # Python cannot cache `np.ndarray`, because NumPy has
 
 from vicinal.broker import _arrays
 from vicinal.broker.codec import NEST_LIMIT, SIZE_LIMIT
-from vicinal.node._user_code.oversize import (
+from vicinal.node._values.oversize import (
     FEW_ITEMS,
     NUMBER_TYPES,
     SHORT_TEXT,

@@ -4,7 +4,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from vicinal.interface import plugins
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     from vicinal.interface.mechanism import Mechanism

@@ -15,7 +15,7 @@ from vicinal.interface.strategies.bundled import (
     Shift,
 )
 from vicinal.interface.strategies.strategy import Lie, Strategy, StrategyContext
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 __all__ = ["STRATEGIES", "Lie", "Strategy", "StrategyContext", "build", "strategy_class"]
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from vicinal.interface import registry
 from vicinal.interface._agents.members_share import start_with_capacity_share
 from vicinal.interface.strategies import build
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy

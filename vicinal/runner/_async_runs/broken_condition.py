@@ -12,11 +12,11 @@ from vicinal._explore.traced_run import TracedRun
 from vicinal._results.record.journal.run_trace import RunTrace
 from vicinal._results.record.run_files.final_reports import REPORTS_FILE, read_all_final_reports
 from vicinal._results.record.run_files.message_diagram import locate_cause, read_diagram
-from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.waiting import describe_reported_waits
-from vicinal.node._user_code.nodes import Nodes
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.script_objects import function_name
+from vicinal.node._values.nodes import Nodes
 from vicinal.node.protocol._measuring.evidence import RUN_FLAWS_KEY
-from vicinal.node.protocol.imports import import_object
 from vicinal.topologies._graphs.agent_names import name_agents_in
 from vicinal.topologies.faults import FaultsSection
 

@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
-from vicinal._caller.user_code.agent_traceback import attach_traceback
 from vicinal._results.judge.components import MembershipLog
 from vicinal._results.record.recording.counters import IncarnationCounters
 from vicinal._results.record.recording.snapshot_notices import SnapshotNotices
@@ -28,6 +27,7 @@ from vicinal.node._driver import status
 from vicinal.node._driver.states import JOINING
 from vicinal.node._driver.status import DOWN
 from vicinal.node._process import report_format
+from vicinal.node.protocol._exceptions.agent_traceback import attach_traceback
 from vicinal.node.protocol._rules.async_rules import has_async_agents
 from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (

@@ -12,11 +12,11 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._caller.scenario_code import list_scenario_agent_code
 from vicinal._caller.threads.caller import list_waiting_imports
-from vicinal._caller.user_code.user_state import list_scenario_agent_code
 from vicinal.errors import UserError
+from vicinal.node._user_code.imports import ask_for_guard
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
-from vicinal.node.protocol.imports import ask_for_guard
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy

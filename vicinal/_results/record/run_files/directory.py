@@ -21,11 +21,11 @@ from typing import Any
 from vicinal._base.notice import name_of
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.system.atomic_files import replace_atomically
-from vicinal._caller.user_code.agent_traceback import find_traceback
 from vicinal._results.record.run_files.files import encode_json_fast, write_file_atomically
 from vicinal._results.record.run_files.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.errors import UserError
 from vicinal.interface.suggestions import closest_name
+from vicinal.node.protocol._exceptions.agent_traceback import find_traceback
 
 # Version of the run directory's format. Version 2 added accounts.jsonl, and 3 more types of values.
 FORMAT = 3

@@ -9,8 +9,8 @@ from vicinal.broker import codec
 from vicinal.errors import UserError
 from vicinal.node._async.history import CompleteHistory, Operation
 from vicinal.node._user_code.classes import OBJECT_TAG
-from vicinal.node._user_code.instances import rebuild_if_known
-from vicinal.node._user_code.packing import pack, unpack
+from vicinal.node._values.instances import rebuild_if_known
+from vicinal.node._values.packing import pack, unpack
 
 if TYPE_CHECKING:
     from vicinal._results.judge.run_statistics import RunReports

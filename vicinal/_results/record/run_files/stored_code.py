@@ -16,11 +16,11 @@ from vicinal._results.record.run_files.directory import (
 )
 from vicinal.errors import UserError
 from vicinal.interface.errors import Invalid, ScenarioError
+from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
-from vicinal.node.protocol.imports import import_object
 from vicinal.topologies import scenario
-from vicinal.topologies._user_code import loading
+from vicinal.topologies._loading import user_classes as loading
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,10 +8,10 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from vicinal._studies.sweep.options import FUNCTION_KEYS
-from vicinal.interface import plugins
-from vicinal.interface._lookup.importable import assign_import_path, find_import_root
-from vicinal.node._async.agent_function import function_name
-from vicinal.topologies._user_code.user_objects import is_local_function
+from vicinal.node._user_code.importable import assign_import_path, find_import_root
+from vicinal.node._user_code.instance_caches import forget_instances
+from vicinal.node._user_code.script_objects import function_name
+from vicinal.topologies._loading.user_objects import is_local_function
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -40,7 +40,7 @@ class NamedGrid:
         """Return the name of a function that is a value of this scenario key."""
         if is_local_function(function):
             self.script_code.append(function)
-            plugins.forget_instances()  # a notebook may have changed a class
+            forget_instances()  # a notebook may have changed a class
         path = assign_import_path(function, _label_partial(function) if key in FUNCTION_KEYS else None)
         if (folder := find_import_root(path)) is not None:
             self.code_folders.append(folder)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._studies.sweep.options import AGENT_KEY, MAX_WHOLE_NUMBER
 from vicinal.node._arrays.references import bind_references, find_parts, is_reference, summarise_arrays
-from vicinal.node._user_code.typed_json import strip_tags, unpack_input
+from vicinal.node._values.typed_json import strip_tags, unpack_input
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._sections.overrides import NONE_TABLE, parse_toml_value, tag_none
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.garbage import collect_garbage_rarely
+from vicinal._base.input_snapshot import compute_once
 from vicinal._results.record.run_files.code_consent import confirm_stored_code
 from vicinal._results.record.run_files.run_folder import is_run_directory, resolve_newest_run
 from vicinal._results.record.run_files.stored_code import verify_archived_files
@@ -15,7 +16,6 @@ from vicinal.errors import UserError
 from vicinal.interface import plugins
 from vicinal.node._arrays.references import bind_references
 from vicinal.topologies import load_scenario
-from vicinal.topologies._files.snapshot import compute_once
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.scenario import resolve_scenario
 

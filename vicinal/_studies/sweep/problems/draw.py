@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal._base.garbage import collect_garbage_rarely
+from vicinal._base.input_snapshot import InputChanged, use_snapshot
 from vicinal._studies.sweep.arguments import SweepArguments, read_for_one_scenario
 from vicinal._studies.sweep.options import AGENT_KEY
 from vicinal._studies.sweep.planning.grid import quote_literal_texts
@@ -17,11 +18,10 @@ from vicinal._studies.sweep.planning.grid_functions import NamedGrid
 from vicinal._studies.sweep.planning.source import InlineScenario, LoadedDraw
 from vicinal._studies.sweep.problems.graph_notices import format_row_entry
 from vicinal._studies.sweep.running.worker_code import WorkerCode
-from vicinal.interface._lookup.importable import assign_import_path
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.importable import assign_import_path
+from vicinal.node._user_code.imports import import_object
 from vicinal.topologies import ScenarioError
-from vicinal.topologies._files.snapshot import InputChanged, use_snapshot
-from vicinal.topologies._user_code.user_objects import is_local_function
+from vicinal.topologies._loading.user_objects import is_local_function
 
 if TYPE_CHECKING:
     from vicinal._studies.sweep.planning.grid import SweepCell

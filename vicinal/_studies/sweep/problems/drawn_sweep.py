@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal._caller.scripts.code_digest import digest_value
-from vicinal._caller.scripts.copying import copy_script_code
+from vicinal._base.input_snapshot import InputSnapshot, use_snapshot
 from vicinal._studies.sweep.arguments import (
     SweepArguments,
     combine_agents,
@@ -32,8 +31,9 @@ from vicinal._studies.sweep.planning.source import Draw, LoadedDraw
 from vicinal._studies.sweep.problems.draw import DrawnProblem, ProblemPickler
 from vicinal._studies.sweep.problems.problem_functions import describe_draw
 from vicinal.errors import UserError
-from vicinal.node.protocol.imports import import_object
-from vicinal.topologies._files.snapshot import InputSnapshot, use_snapshot
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.scripts.code_digest import digest_value
+from vicinal.node._user_code.scripts.copying import copy_script_code
 from vicinal.topologies._python_api.agent_argument import CONDITION_ARGUMENTS
 from vicinal.topologies._python_api.function_arguments import is_function
 from vicinal.topologies._python_api.sources import is_graph_file, is_graph_object

@@ -11,7 +11,6 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal._caller.request.ways import explain_grid_key
-from vicinal._caller.scripts.code_digest import digest_value
 from vicinal._studies.sweep.options import GRAPH_KEY
 from vicinal._studies.sweep.planning.grid import is_scenario_key
 from vicinal._studies.sweep.planning.parameters import Parameters
@@ -19,6 +18,7 @@ from vicinal._studies.sweep.running.own_metrics import compute_own_metrics
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.node._user_code.scripts.code_digest import digest_value
 from vicinal.topologies._python_api.function_arguments import (
     DRAWN_ARGUMENTS,
     call_with_graph,

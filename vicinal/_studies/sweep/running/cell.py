@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.control_characters import blank_control_characters
+from vicinal._base.input_snapshot import InputChanged, InputSnapshot, use_snapshot
 from vicinal._base.notice import Notice, name_of, reword
 from vicinal._base.spelling import spell_option
 from vicinal._caller.request import limits as _limits
@@ -41,10 +42,9 @@ from vicinal._studies.sweep.running.idle_rules import RETURNED_KEY, digest_retur
 from vicinal._studies.sweep.running.measurement import measure_scenario
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal.errors import Interrupted, RunFailed, UserError
-from vicinal.node._user_code.own_graph import READS
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._values.own_graph import READS
 from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
-from vicinal.node.protocol.imports import import_object
-from vicinal.topologies._files.snapshot import InputChanged, InputSnapshot, use_snapshot
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result

@@ -4,15 +4,15 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.input_snapshot import InputChanged, name_in_folder
 from vicinal.interface.errors import format_name_list
-from vicinal.topologies._files.snapshot import InputChanged, name_in_folder
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from vicinal._base.input_snapshot import InputSnapshot
     from vicinal._studies.sweep.running.cell import MetricsRow
     from vicinal.topologies import LoadedScenario
-    from vicinal.topologies._files.snapshot import InputSnapshot
 
 # Any other `walk` is more likely a random walk on the graph.
 _LISTING_CALL = re.compile(rb"\b([ir]?glob|iterdir|listdir|scandir|os\.walk)\(|\.walk\(\)|os import .*\bwalk")

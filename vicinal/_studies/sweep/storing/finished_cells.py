@@ -26,7 +26,7 @@ from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
 from vicinal.node._arrays.array_file import NAME_PATTERN
-from vicinal.node._user_code.typed_json import pack_input, unpack_input
+from vicinal.node._values.typed_json import pack_input, unpack_input
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,13 +11,13 @@ import tomllib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal._caller.scripts.code_digest import digest_value
-from vicinal._caller.scripts.copying import list_needed_classes
+from vicinal._caller.scenario_code import list_needed_classes
 from vicinal._studies.sweep.options import AGENT_KEY, INPUTS_KEY
 from vicinal._studies.sweep.planning.source import InlineScenario
 from vicinal._studies.sweep.running.cell import ATTRIBUTES_KEY, load_cell
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
+from vicinal.node._user_code.scripts.code_digest import digest_value
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.build import build_id
 from vicinal._base.spelling import spell_option
-from vicinal._caller.scripts.secret_texts import read_code_with_secrets
 from vicinal._deploy.dask.array_uploads import ArrayUploads
 from vicinal._deploy.dask.scheduler import DaskScheduler
 from vicinal._deploy.hash_seed import choose_hash_seed
 from vicinal._studies.sweep.workers import tasks
 from vicinal.errors import RunFailed, UserError
+from vicinal.node._user_code.scripts.secret_texts import read_code_with_secrets
 from vicinal.runner._launch.launchers.platform_support import require_worker_support
 
 if TYPE_CHECKING:
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
     from vicinal._studies.sweep.running.worker_code import WorkerCode
     from vicinal._studies.sweep.workers.request import RunRequest
+    from vicinal.node._user_code.modules.bundle import UserCodeBundle
     from vicinal.topologies import LoadedScenario
-    from vicinal.topologies._user_code.bundle import UserCodeBundle
 
 
 class WorkerConnection:

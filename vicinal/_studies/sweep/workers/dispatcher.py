@@ -7,6 +7,7 @@ from concurrent import futures
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.input_snapshot import InputChanged
 from vicinal._base.spelling import spell_option
 from vicinal._studies.sweep.pool import error_row, killed_worker_row
 from vicinal._studies.sweep.problems.draw import DrawLoader
@@ -14,7 +15,6 @@ from vicinal._studies.sweep.running.cell import load_cell, run_cell
 from vicinal._studies.sweep.workers.request import RunRequest
 from vicinal._studies.sweep.workers.tasks import ProcessKilled, UnusableWorker
 from vicinal.errors import RunFailed, UserError
-from vicinal.topologies._files.snapshot import InputChanged
 
 if TYPE_CHECKING:
     from vicinal._studies.sweep.planning.grid import SweepCell

@@ -18,8 +18,8 @@ from vicinal._base.build import build_id
 from vicinal._caller.request.notices import log_notice
 from vicinal.errors import UserError
 from vicinal.node._process import ending
+from vicinal.node._user_code.imports import extend_import_path, refresh_import_caches
 from vicinal.node._user_code.sent_modules import prefer_sent_modules
-from vicinal.node.protocol.imports import extend_import_path, refresh_import_caches
 
 
 def serve_requests(connection: Connection, folder: Path) -> None:

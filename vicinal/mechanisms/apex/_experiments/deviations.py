@@ -7,7 +7,7 @@ from vicinal.errors import UserError
 from vicinal.interface.deviations import DeviationModel
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_results
 from vicinal.mechanisms.apex._protocol.strategies import STRATEGIES, ApexStrategy
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 MIN_BID = 1e-3
 # The length of the warm-up, during which an agent waits to learn each round's charge before it bids again.

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.convex._scenario.validation import NOT_CONVEX_HINT, ScenarioTable
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -14,7 +14,7 @@ from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.fair._evaluation.share_conditions import Supply, describe_unfair_shares
 from vicinal.mechanisms.fair._protocol.heterogeneous.shares import MIN_EVALUATED_SHARE
-from vicinal.node.protocol.imports import import_object
+from vicinal.node._user_code.imports import import_object
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair.custom_sharing import FairSharing

@@ -14,7 +14,7 @@ from vicinal.mechanisms.network._protocol.agent.quote_flood import numbers_per_l
 from vicinal.mechanisms.network._scenario.backbone import build_backbone
 from vicinal.mechanisms.network._scenario.flows import flows_from_traffic_demands, list_groups, route_flows
 from vicinal.mechanisms.network._scenario.link_names import choose_distinct_names, list_edges, name_edges
-from vicinal.node._user_code.nodes import key_to_json
+from vicinal.node._values.nodes import key_to_json
 
 if TYPE_CHECKING:
     from pathlib import Path

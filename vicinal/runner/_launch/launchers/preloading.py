@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from vicinal.interface.registry import protocol_path
+from vicinal.node._user_code.imports import DEFAULT_PROTOCOL
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
-from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 
 # The libraries that are known to survive a fork. They seed no generator but NumPy's global one, which each
 # process seeds again. Do not add PyTorch or JAX untested: they have threads and generators of their own.

@@ -1,0 +1,197 @@
+"""Find the variables of a user's module that the program has assigned, and that a reload would reset."""
+
+import ast
+import contextlib
+import math
+import weakref
+from collections import Counter
+from collections.abc import Collection, Container, Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from vicinal.node._user_code.modules.calling_code import find_names_set_by_callers
+
+_ABSENT = object()
+_CONTAINERS = (list, set, dict)
+_ARITHMETIC = (ast.Constant, ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop)
+_NO_LITERAL = (ValueError, TypeError, ArithmeticError, RecursionError)
+# Code that uses one of these can set variables in ways that its text does not show.
+_DYNAMIC_NAMES = frozenset({"globals", "exec", "import_module", "__import__", "modules"})
+
+
+@dataclass(frozen=True)
+class _Sighting:
+    """A module as vicinal first saw it after its code had run.
+
+    Attributes:
+        spec: its ``__spec__``, which ``importlib.reload`` replaces.
+        text: its source.
+        variables: its variables, without those that the program is known to have assigned already.
+        containers: the ``repr`` of those lists, sets and dicts among them that began as literals.
+    """
+
+    spec: object
+    text: bytes
+    variables: dict[str, Any]
+    containers: dict[str, str]
+
+
+_sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDictionary()
+
+
+def note_module(module: ModuleType, text: bytes, assigned: Container[str] = ()) -> None:
+    """Remember a module's source and variables, unless that has been done since its code last ran."""
+    if not is_noted(module):
+        variables = {name: value for name, value in dict(vars(module)).items() if name not in assigned}
+        names = [name for name in _read_literals(_parse(text)) if type(variables.get(name)) in _CONTAINERS]
+        containers = {name: repr(variables[name]) for name in names}
+        _sightings[module] = _Sighting(module.__spec__, text, variables, containers)
+
+
+def is_noted(module: ModuleType) -> bool:
+    """Return whether ``note_module`` has seen a module since its code last ran."""
+    return module in _sightings and not has_run_again(module)
+
+
+def was_noted_with(module: ModuleType, text: bytes) -> bool:
+    """Return whether a module had this source when ``note_module`` last saw it."""
+    return module in _sightings and _sightings[module].text == text
+
+
+def has_run_again(module: ModuleType) -> bool:
+    """Return whether a module has been reloaded since ``note_module`` saw it."""
+    return module in _sightings and _sightings[module].spec is not module.__spec__
+
+
+def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
+    """Return ``module.name`` for each variable of some modules that other code than theirs has set."""
+    trees = {module: _parse(_sightings[module].text) for module in modules if module in _sightings}
+    set_by_modules = {name for tree in trees.values() for name in _list_names_set_at_a_distance(tree)}
+    used_by_imports = {name for tree in trees.values() for name in _list_names_used_at_import(tree)}
+    is_dynamic = any(_DYNAMIC_NAMES.intersection(_list_used_names(tree)) for tree in trees.values())
+    assigned = [
+        f"{module.__name__}.{name}"
+        for module in modules
+        if not is_noted(module)
+        for name in sorted(find_names_set_by_callers(module))
+    ]
+    for module, tree in trees.items():
+        literals = {} if is_dynamic else _read_literals(tree)
+        changeable = _sightings[module].containers if is_dynamic else used_by_imports
+        assigned += _find_changed_variables(module, literals, changeable, set_by_modules)
+    return list(dict.fromkeys(assigned))
+
+
+def _find_changed_variables(
+    module: ModuleType, literals: dict[str, Any], changeable: Collection[str], excused: Collection[str]
+) -> Iterator[str]:
+    """Yield ``module.name`` for each variable that differs from its literal, or from its first sighting.
+
+    Imports may fill a container in ``changeable``, so its literal says nothing.
+    """
+    seen, containers = _sightings[module].variables, _sightings[module].containers
+    variables = dict(vars(module))
+    if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
+        latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
+        variables = {
+            name: value
+            for name, value in variables.items()
+            if name in literals and name in latest and repr(value) != repr(latest[name])
+        }
+    for name, value in variables.items():
+        if name.startswith("__") or name in excused or isinstance(value, ModuleType):
+            continue
+        if name in containers and name in changeable:
+            is_assigned = repr(value) != containers[name]
+        elif name in literals:
+            is_assigned = repr(value) != repr(literals[name]) and not _is_equal_set(value, literals[name])
+        else:
+            is_assigned = value is not seen.get(name, _ABSENT)
+        if is_assigned:
+            yield f"{module.__name__}.{name}"
+
+
+def _is_equal_set(value: object, literal: object) -> bool:
+    return type(value) is set and value == literal
+
+
+def _parse(text: bytes) -> ast.Module:
+    try:
+        return ast.parse(text)
+    except SyntaxError, ValueError:  # an edit after the import; the reload reports it
+        return ast.Module(body=[], type_ignores=[])
+
+
+def _list_names_set_at_a_distance(tree: ast.Module) -> Iterator[str]:
+    """Yield the names that code may set through ``global``, as an attribute, or by an index."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Global(names=names):
+                yield from names
+            case ast.Attribute(value=ast.Name(id=owner), attr=name, ctx=ast.Store()) if owner != "self":
+                yield name
+            case ast.Subscript(value=indexed, ctx=ast.Store() | ast.Del()):
+                while isinstance(indexed, ast.Subscript):
+                    indexed = indexed.value
+                if isinstance(indexed, ast.Name):
+                    yield indexed.id
+
+
+def _list_names_used_at_import(tree: ast.Module) -> Iterator[str]:
+    """Yield the variables and attributes that a module reads outside its functions and classes."""
+    for statement in tree.body:
+        if not isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            yield from _list_used_names(statement)
+
+
+def _list_used_names(tree: ast.AST) -> Iterator[str]:
+    for node in ast.walk(tree):
+        match node:
+            case ast.Name(id=name, ctx=ast.Load()) | ast.Attribute(attr=name):
+                yield name
+
+
+def _list_bound_names(nodes: Iterable[ast.AST]) -> Iterator[str]:
+    """Yield a name for each assignment, import and definition."""
+    for node in nodes:
+        match node:
+            case ast.Name(id=name, ctx=ast.Store()):
+                yield name
+            case ast.alias(name=name, asname=other):
+                yield other or name
+            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
+                yield name
+
+
+def _evaluate(source: ast.expr) -> Any:
+    """Return the value of a literal, or of arithmetic such as ``1 / 3``."""
+    if isinstance(source, ast.BinOp) and all(isinstance(node, _ARITHMETIC) for node in ast.walk(source)):
+        value = eval(compile(ast.Expression(source), "<constant>", "eval"))
+        if math.isfinite(value):  # which raises for a text, and for an integer that is too long to compare
+            return value
+    return ast.literal_eval(source)
+
+
+def _read_literals(tree: ast.Module) -> dict[str, object]:
+    """Return the variables that a module binds only once, to a literal.
+
+    A list, set or dict that begins empty, or whose methods the module calls, is no setting, and is left out.
+    """
+    nodes = list(ast.walk(tree))
+    bound = Counter(_list_bound_names(nodes))
+    owners = {x.value.id for x in nodes if isinstance(x, ast.Attribute) and isinstance(x.value, ast.Name)}
+    literals: dict[str, object] = {}
+    for statement in tree.body:
+        if "*" in _list_bound_names(ast.walk(statement)):  # that import may replace any of them
+            literals.clear()
+        match statement:
+            case ast.Assign([ast.Name(id=name)], source) | ast.AnnAssign(ast.Name(id=name), _, source):
+                if source is None or bound[name] > 1:
+                    continue
+                with contextlib.suppress(*_NO_LITERAL):
+                    value = _evaluate(source)
+                    if not isinstance(value, _CONTAINERS) or (value and name not in owners):
+                        literals[name] = value
+    return literals

@@ -1,0 +1,263 @@
+"""Pickle values once, and rebuild them for each agent. Code and constants keep their identity.
+
+The data of large arrays, also inside frames and sparse matrices, is written to a file, which each agent maps
+copy-on-write. It costs an agent only the pages that it changes.
+"""
+
+import ast
+import asyncio
+import dataclasses
+import functools
+import io
+import itertools
+import math
+import mmap
+import os
+import pickle
+import random
+import sys
+import tempfile
+import threading
+import weakref
+import zlib
+from collections.abc import Callable, Container
+from enum import Enum
+from types import BuiltinFunctionType, FunctionType, MappingProxyType, MethodType, ModuleType
+from typing import IO, Any, override
+
+import numpy as np
+
+from vicinal.node._user_code.own_variables.generators import is_generator
+from vicinal.node._user_code.own_variables.recipes import reduce_users_object
+from vicinal.node._user_code.shared_state.digests import is_global_generator
+from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION
+
+_MIN_MAPPED_BYTES = 2**14  # a smaller array is copied sooner than mapped; a plain choice
+_ALIGNMENT = 64
+_MAP_OPTIONS: dict[str, Any] = {"trackfd": False} if os.name == "posix" else {}  # which spares a descriptor
+_SCALARS = frozenset((type(None), bool, int, float, complex, str, bytes, range, object, type(...)))
+_CODE = (type, FunctionType, ModuleType, Enum, property, functools.cached_property)
+# Ways out of an agent, and signals to it.
+_CHANNELS = (io.IOBase, np.memmap, threading.Event, threading.Thread, asyncio.Event, asyncio.Future)
+_CONSTANTS = (*_CODE, *_CHANNELS, np.generic, np.dtype, np.ufunc, weakref.ref, random.SystemRandom)
+# The objects of these packages cannot change, or are ways out of an agent.
+_KEPT_PACKAGES = frozenset(
+    [
+        "_contextvars",
+        "_csv",
+        "_pytest",
+        "_struct",
+        "annotationlib",
+        "concurrent",
+        "csv",
+        "datetime",
+        "decimal",
+        "fractions",
+        "ipaddress",
+        "logging",
+        "loguru",
+        "matplotlib",
+        "multiprocessing",
+        "os",
+        "pathlib",
+        "re",
+        "rich",
+        "socket",
+        "structlog",
+        "tqdm",
+        "typing",
+        "unittest",
+        "uuid",
+        "vicinal",
+        "zoneinfo",
+    ]
+)
+_LOCKS: dict[type, Callable[[], object]] = {type(new()): new for new in (threading.Lock, threading.RLock)}
+
+
+class TooLarge(Exception):
+    """A value's pickle would exceed its limit."""
+
+
+def is_constant(value: Any, kept: Container[int]) -> bool:
+    """Return whether all agents can have this very object. ``kept`` holds the addresses of further ones."""
+    kind = type(value)
+    if kind in _SCALARS or issubclass(kind, _CONSTANTS) or id(value) in kept:
+        return True
+    if kind in (staticmethod, classmethod):
+        return is_constant(value.__func__, kept)
+    if kind in (BuiltinFunctionType, MethodType):
+        return is_constant(value.__self__, kept)
+    if issubclass(kind, tuple | frozenset):
+        return all(is_constant(item, kept) for item in value)
+    if kind is MappingProxyType:
+        return all(is_constant(item, kept) for item in value.values())
+    if kind is CACHED_FUNCTION:
+        return id(value.__wrapped__) not in kept  # it is a library's
+    if getattr(vars(kind).get("__dataclass_params__"), "frozen", False):
+        return all(is_constant(getattr(value, x.name, None), kept) for x in dataclasses.fields(value))
+    is_code = kind.__name__.endswith("_descriptor") or kind.__name__ in (
+        "_ArrayFunctionDispatcher",
+        "sentinel",
+    )
+    return is_code or is_global_generator(value) or str(kind.__module__).partition(".")[0] in _KEPT_PACKAGES
+
+
+class Copies:
+    """The source of any number of copies of a value.
+
+    Args:
+        kept: the addresses of objects that keep their identity, and of the user's functions and classes.
+        prepare_cache: for a function of ``functools.cache``, returns what makes an agent's version of it.
+        max_bytes: the limit of ``data``.
+    Attributes:
+        data: the pickle, without large arrays.
+        buffers: the memory of the large arrays in the value itself.
+        constants: what the value holds that is not copied.
+        generators: the random generators that are copied.
+    Raises:
+        TooLarge: beyond ``max_bytes``. Pickling may raise any other exception too.
+    """
+
+    def __init__(
+        self,
+        value: object,
+        kept: Container[int],
+        prepare_cache: Callable[[Any], Callable[[], object]],
+        max_bytes: float = math.inf,
+    ) -> None:
+        stream = _LimitedStream(max_bytes)
+        self.buffers: list[pickle.PickleBuffer] = []
+        self._pickler = _Pickler(stream, self.buffers, kept, prepare_cache)
+        self._pickler.dump(value)
+        self.data = stream.getvalue()
+        self.constants = self._pickler.constants
+        self.generators = self._pickler.generators
+
+    @property
+    def mapped_bytes(self) -> int:
+        """The size of the large arrays."""
+        return sum(buffer.raw().nbytes for buffer in self.buffers)
+
+    def list_copied(self) -> Container[int]:
+        """Return the addresses of the objects in the value, apart from those inside constants."""
+        return self._pickler.memo.copy()
+
+    def sum_arrays(self) -> list[int]:
+        """Return a checksum of each large array, as it is now."""
+        return [zlib.crc32(buffer.raw()) for buffer in self.buffers]
+
+    @functools.cached_property
+    def checksums(self) -> list[int]:
+        """The result of ``sum_arrays`` when this was first read."""
+        return self.sum_arrays()
+
+    def matches(self, other: Copies) -> bool:
+        """Return whether another source makes the same copies. For equal values, it need not say so."""
+        has_same_constants = [*map(id, self.constants)] == [*map(id, other.constants)]
+        return self.data == other.data and has_same_constants and self.checksums == other.checksums
+
+    def make(self) -> Any:
+        """Return a new copy."""
+        views = []
+        if self.buffers:
+            file, spans = self._file
+            mapped = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY, **_MAP_OPTIONS))
+            views = [mapped[start:end] for start, end in spans]
+        unpickler = _Unpickler(io.BytesIO(self.data), buffers=views)
+        unpickler.constants = self.constants
+        return unpickler.load()
+
+    @functools.cached_property
+    def _file(self) -> tuple[IO[bytes], list[tuple[int, int]]]:
+        file = tempfile.TemporaryFile()  # noqa: SIM115
+        weakref.finalize(self, file.close)
+        spans = []
+        for buffer in self.buffers:
+            file.write(bytes(-file.tell() % _ALIGNMENT))
+            start = file.tell()
+            spans.append((start, start + file.write(buffer.raw())))
+        file.flush()
+        return file, spans
+
+
+class _LimitedStream(io.BytesIO):
+    def __init__(self, max_bytes: float) -> None:
+        self._max_bytes = max_bytes
+
+    @override
+    def write(self, data: Any) -> int:
+        if self.tell() + memoryview(data).nbytes > self._max_bytes:
+            raise TooLarge
+        return super().write(data)
+
+
+class _Pickler(pickle.Pickler):
+    def __init__(
+        self,
+        stream: IO[bytes],
+        buffers: list[pickle.PickleBuffer],
+        kept: Container[int],
+        prepare_cache: Callable[[Any], Callable[[], object]],
+    ) -> None:
+        def is_small(buffer: pickle.PickleBuffer) -> bool:
+            if buffer.raw().nbytes < _MIN_MAPPED_BYTES:
+                return True
+            buffers.append(buffer)
+            return False
+
+        super().__init__(stream, protocol=5, buffer_callback=is_small)
+        self.constants: list[object] = []
+        self.generators: list[object] = []
+        self._kept = kept
+        self._prepare_cache = prepare_cache
+
+    @override
+    def reducer_override(self, part: Any) -> Any:
+        kind = type(part)
+        if part is _fetch_constant:
+            return NotImplemented
+        if is_constant(part, self._kept):
+            self.constants.append(part)
+            return _fetch_constant, (len(self.constants) - 1,)
+        if is_generator(part):
+            self.generators.append(part)
+        if kind is CACHED_FUNCTION:
+            return self._prepare_cache(part), ()
+        if kind in (staticmethod, classmethod):
+            return kind, (part.__func__,)
+        if kind is MethodType:  # `pickle` would look the function up by its name
+            return kind, (part.__func__, part.__self__)
+        if kind in _LOCKS and not part.locked():
+            return _LOCKS[kind], ()
+        if kind is itertools.count:
+            return kind, read_count(part)
+        if "sqlite3" in sys.modules and kind.__name__ == "Connection":
+            from vicinal.node._user_code.own_variables.databases import reduce_database
+
+            return reduce_database(part)
+        if str(kind.__module__).startswith("networkx.classes.") and hasattr(part, "_adj"):
+            views = {name for name in vars(part) if isinstance(getattr(kind, name, None), _CODE)}
+            return object.__new__, (kind,), {name: x for name, x in vars(part).items() if name not in views}
+        if hasattr(kind, "__del__"):
+            raise pickle.PicklingError("a copy would close what the original still needs")
+        return reduce_users_object(part, self._kept) if id(kind) in self._kept else NotImplemented
+
+
+def read_count(counter: object) -> tuple[Any, ...]:
+    """Return the next number of an ``itertools.count``, and its step unless that is 1."""
+    return tuple(ast.literal_eval(repr(counter).removeprefix("count").replace(")", ",)")))
+
+
+def _fetch_constant(number: int) -> object:
+    """Stands in a pickle for the look-up of a constant."""
+
+
+class _Unpickler(pickle.Unpickler):
+    constants: list[object]
+
+    @override
+    def find_class(self, module: str, name: str) -> Any:
+        if name == _fetch_constant.__name__:
+            return self.constants.__getitem__
+        return super().find_class(module, name)

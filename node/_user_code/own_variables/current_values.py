@@ -1,0 +1,124 @@
+"""Give other processes the values that the variables of the user's modules have now."""
+
+import functools
+import importlib
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from types import BuiltinFunctionType, FunctionType, ModuleType
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from vicinal.node._user_code.shared_state.digests import digest_value
+from vicinal.node._user_code.shared_state.variables import AgentCode, Variable, read_cell
+from vicinal.node._user_code.source_files import is_users_module
+
+_DEFAULT_ERROR_MODES = {"divide": "warn", "over": "warn", "under": "ignore", "invalid": "warn"}
+
+
+class ModuleValue(NamedTuple):
+    """A value in a module. Its ``path`` lists the attributes and positions that lead to it."""
+
+    module: str
+    path: tuple[str | int, ...]
+    value: object
+
+
+class CurrentValues:
+    """The variables that some code mentions, and the settings of ``decimal`` and ``np.seterr``.
+
+    Unpickling makes the settings, and assigns to each variable that has another value after an import.
+
+    Args:
+        can_send: whether a value can be pickled. Any other is left to the import, and is compared.
+    """
+
+    def __init__(self, code: AgentCode, can_send: Callable[[object], bool]) -> None:
+        self._values = [x for x in list_module_values(code) if can_send(x.value)]
+        self._settings = _list_number_settings()
+
+    def __bool__(self) -> bool:
+        return bool(self._values or self._settings)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _assign, ([(*x, _digest(x.value)) for x in self._values], self._settings)
+
+
+def list_module_values(code: AgentCode) -> list[ModuleValue]:
+    """Return the data of the user's modules that some code mentions, also that which their functions keep."""
+    found: dict[tuple[str, tuple[str | int, ...]], object] = {}
+    for variable in filter(_is_in_module, code.list_variables()):
+        if _is_data(variable):
+            found[variable.module, variable.path] = variable.value
+        elif type(variable.value) is FunctionType and variable.value in code.functions:
+            for path, value in _list_function_state(variable.value):
+                found[variable.module, (*variable.path, *path)] = value
+    return [ModuleValue(*key, value) for key, value in found.items()]
+
+
+def _is_in_module(variable: Variable) -> bool:
+    """Return whether another process can find a variable by its path."""
+    if variable.module in ("__main__", "__mp_main__") or not is_users_module(variable.module):
+        return False
+    if not all(name.isidentifier() for name in variable.path) or variable.path[-1].endswith("__"):
+        return False
+    module: object = sys.modules[variable.module]
+    if variable.owner is None:
+        return vars(module) is variable.namespace
+    return (
+        functools.reduce(lambda x, name: getattr(x, name, None), variable.path[:-1], module) is variable.owner
+    )
+
+
+def _is_data(variable: Variable) -> bool:
+    """Recognise all but what a module defines or imports. A test may put another function in its place."""
+    value = variable.value
+    if isinstance(value, FunctionType | type):
+        is_local = "<locals>" in value.__qualname__ or value.__module__ == "__main__"
+        return is_local or value.__name__ != variable.path[-1]
+    if isinstance(value, BuiltinFunctionType | np.ufunc):
+        return value.__name__ != variable.path[-1]
+    return not isinstance(value, ModuleType) and not hasattr(type(value), "__get__")
+
+
+def _list_function_state(function: FunctionType) -> Iterator[tuple[tuple[str | int, ...], object]]:
+    for name in ("__defaults__", "__kwdefaults__"):
+        if value := getattr(function, name):
+            yield (name,), value
+    for name, value in vars(function).items():
+        if not (callable(value) or name.endswith("__")):
+            yield (name,), value
+    for k, cell in enumerate(function.__closure__ or ()):
+        if not callable(value := read_cell(cell)):
+            yield ("__closure__", k, "cell_contents"), value
+
+
+def _list_number_settings() -> list[Callable[[], object]]:
+    """Return functions that repeat what the program has set in ``decimal`` and with ``np.seterr``."""
+    settings: list[Callable[[], object]] = []
+    if np.geterr() != _DEFAULT_ERROR_MODES and np.geterrcall() is None:
+        settings.append(functools.partial(np.seterr, **np.geterr()))
+    if decimal := sys.modules.get("decimal"):
+        now, usual = decimal.getcontext(), decimal.Context()
+        if (now.prec, now.rounding, now.traps) != (usual.prec, usual.rounding, usual.traps):
+            settings.append(functools.partial(decimal.setcontext, now.copy()))
+    return settings
+
+
+def _digest(value: object) -> str:
+    return digest_value(value, lambda cls: is_users_module(cls.__module__))
+
+
+def _assign(
+    values: Iterable[tuple[str, Any, object, str]], settings: Iterable[Callable[[], object]]
+) -> object:
+    for apply in settings:
+        apply()
+    for module, (*steps, name), value, digest in values:
+        holder: Any = importlib.import_module(module)
+        for step in steps:
+            holder = holder[step] if isinstance(step, int) else getattr(holder, step)
+        # A value that is equal stays, because other objects may hold it.
+        if not hasattr(holder, name) or _digest(getattr(holder, name)) != digest:
+            setattr(holder, name, value)
+    return _assign  # the table of a script's objects needs one that has a weak reference

@@ -1,0 +1,281 @@
+"""List the variables that the agents' code can reach, each with a way to exchange its value."""
+
+import functools
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from types import CellType, FunctionType, MethodType
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._user_code.own_variables.uses import Use, list_uses
+from vicinal.node._user_code.shared_state.variables import read_cell
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.shared_state.variables import AgentCode
+
+UNSET = object()  # the value of a variable that does not exist
+_MAX_OBJECTS = 100  # whose attributes count as variables; further ones are copied whole. A plain choice.
+_MAX_CALLS = 3  # through which an argument is followed; a plain choice
+_ANY_USE = Use("attribute", "")
+NEUTRAL_BASES = ("object", "ABC", "Generic", "Protocol")
+
+type Access = tuple[Callable[[], Any], Callable[[Any], Any]]
+
+
+@dataclass(eq=False)
+class Place:
+    """A variable.
+
+    Attributes:
+        key: the address of its holder, and its name or position in that.
+        swap: assigns to it, and returns the previous value.
+        may_be_assigned: whether code assigns to an attribute of this name, of whatever object.
+    """
+
+    key: tuple[int, str | int]
+    label: str
+    read: Callable[[], Any]
+    swap: Callable[[Any], Any]
+    uses: list[Use] = field(default_factory=list)
+    may_be_assigned: bool = False
+
+    @property
+    def is_written(self) -> bool:
+        """Whether code visibly changes the variable or its value."""
+        return any(use.writes for use in self.uses)
+
+    def has_name(self, name: str) -> bool:
+        """Return whether this is the variable's label, perhaps without its module or class."""
+        return self.label == name or self.label.endswith(f".{name}")
+
+
+class Places:
+    """The variables of modules, classes, closures, functions, partials and the user's objects.
+
+    Attributes:
+        by_key: all of them.
+        objects: by address, the user's objects and the partials. They keep their identity.
+        uses: all mentions of names in the code.
+        attributes: the mentions of attributes, by name.
+    """
+
+    def __init__(self, code: AgentCode, entry_points: Iterable[object]) -> None:
+        self.by_key: dict[tuple[int, str | int], Place] = {}
+        self.objects: dict[int, object] = {}
+        self.uses: list[Use] = []
+        self._code = code
+        self.attributes = defaultdict[str, list[Use]](list)
+        self._names = defaultdict[int, set[str]](set)  # under which the code knows a holder
+        self._mentions: list[tuple[Place, Use, FunctionType]] = []
+        for function in code.functions:
+            self._add_function(function)
+        self._looks_up_names = any(x.scope == "global" and x.name in ("getattr", "vars") for x in self.uses)
+        for module in code.modules.values():
+            self._add_attributes(module, module.__name__, {module.__name__.rpartition(".")[2]})
+        for cls in code.classes:
+            self._add_attributes(cls, cls.__qualname__, {"cls", "__class__", ""})
+        for function in code.functions:
+            self._add_attributes(function, function.__qualname__, set())
+        values = [*entry_points, *(place.read() for place in self.by_key.values())]
+        for value in values:  # the list grows
+            if id(value) not in self.objects and len(self.objects) < _MAX_OBJECTS:
+                values += self._open(value)
+        for place, use, function in self._mentions:
+            place.uses += self._follow(use, function, _MAX_CALLS)
+
+    def _follow(self, use: Use, function: FunctionType, calls: int) -> list[Use]:
+        """Return what happens to a value in the function or the attribute that gets it, if known."""
+        if use.stored_as is not None:
+            return [x for x in self.attributes.get(use.stored_as, ()) if not x.assigns] or [use]
+        if use.passed_to is None or not calls:
+            return [use]
+        name, key = use.passed_to
+        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+        callee = read_cell(cells[name]) if name in cells else function.__globals__.get(name)
+        is_class = isinstance(callee, type)
+        callee = vars(callee).get("__init__") if is_class else callee
+        if type(callee) is not FunctionType or callee not in self._code.functions:
+            return [use]
+        parameters = callee.__code__.co_varnames[is_class : callee.__code__.co_argcount]
+        parameter = key if isinstance(key, str) else next(iter(parameters[key:]), "")
+        uses = _list_parameter_uses(callee, parameter)
+        return [x for inner in uses for x in self._follow(inner, callee, calls - 1)] or [use]
+
+    def _open(self, value: Any) -> Iterable[object]:
+        """Add the variables in a partial or in an object of the user's, and return what it holds."""
+        if type(value) is MethodType:
+            return [value.__self__]
+        if type(value) is functools.partial:
+            self.objects[id(value)] = value
+            self._add_arguments(value)
+            return [value.func, *value.args, *value.keywords.values()]
+        if not self._is_plain(value):
+            return []
+        self.objects[id(value)] = value
+        owners = {f"self of {base.__qualname__}" for base in type(value).__mro__}
+        self._add_attributes(value, type(value).__name__, owners)
+        attributes: dict[str, object] = vars(value)
+        return attributes.values()
+
+    def _add_function(self, function: FunctionType) -> None:
+        code, namespace = function.__code__, function.__globals__
+        if code.co_name.startswith("__") and code.co_filename == "<string>":
+            return  # a dataclass has generated it
+        module = namespace["__name__"].removeprefix("__main__").removeprefix("__mp_main__")
+        cells = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
+        uses = list_uses(code)
+        self.uses += uses
+        if any(use.name == "globals" for use in uses):
+            uses = uses + [Use("global", name) for name in namespace if not name.startswith("_")]
+        for use in uses:
+            if use.scope == "attribute":
+                self._note_attribute(use, function)
+                continue
+            if use.scope == "global":  # perhaps a builtin, or a variable that some function creates
+                label = f"{module}.{use.name}".lstrip(".")
+                place = self._add(namespace, use.name, label, _access_entry(namespace, use.name))
+            elif use.scope == "cell" and use.name in cells and not use.name.startswith("__"):
+                place = self._add(cells[use.name], "", use.name, _access_cell(cells[use.name]))
+            else:
+                continue
+            self._mentions.append((place, use, function))
+            self._names[id(place.read())].add(use.name)
+        self._add_defaults(function)
+
+    def _note_attribute(self, use: Use, function: FunctionType) -> None:
+        code = function.__code__
+        if use.assigns and use.owner == "self":
+            if code.co_name in ("__init__", "__post_init__"):
+                return
+            use = use._replace(owner=f"self of {code.co_qualname.rpartition('.')[0]}")
+        self.attributes[use.name].append(use)
+
+    def _add_defaults(self, function: FunctionType) -> None:
+        code = function.__code__
+        defaults = function.__defaults__ or ()
+        names = code.co_varnames[: code.co_argcount][-len(defaults) :] if defaults else ()
+        replace = functools.partial(setattr, function, "__defaults__")
+        for k, name in enumerate(names):
+            access = _access_item(lambda: function.__defaults__ or (), replace, k)
+            self._add_parameter(function, k, function, name, access)
+        for name in (table := function.__kwdefaults__ or {}):
+            self._add_parameter(table, name, function, name, _access_entry(table, name))
+
+    def _add_arguments(self, partial: Any) -> None:
+        function = getattr(partial.func, "__func__", partial.func)
+        code = function.__code__ if type(function) is FunctionType else None
+        names = () if code is None else code.co_varnames[function is not partial.func : code.co_argcount]
+
+        def replace(arguments: tuple[object, ...]) -> None:
+            partial.__setstate__((partial.func, arguments, partial.keywords, vars(partial)))
+
+        for k in range(len(partial.args)):
+            name = names[k] if k < len(names) else f"argument_{k + 1}"
+            self._add_parameter(partial, k, function, name, _access_item(lambda: partial.args, replace, k))
+        for name in partial.keywords:
+            self._add_parameter(partial, name, function, name, _access_entry(partial.keywords, name))
+
+    def _add_parameter(
+        self, holder: object, key: str | int, function: Any, name: str, access: Access
+    ) -> None:
+        """Add the default or the bound argument of a parameter, with what the function does to that."""
+        place = self._add(holder, key, f"{getattr(function, '__name__', 'partial')}.{name}", access)
+        uses = _list_parameter_uses(function, name) if type(function) is FunctionType else []
+        self._mentions += [(place, use, function) for use in uses or [_ANY_USE]]
+
+    def _add_attributes(self, holder: Any, label: str, owners: set[str]) -> None:
+        """Add the attributes that the code mentions or may create, and all of an object."""
+        table = vars(holder)
+        is_object = id(holder) in self.objects
+        owners = owners | self._names[id(holder)]
+        bases = holder.__mro__ if isinstance(holder, type) else ()
+        is_open = is_object or self._looks_up_names
+        for name in sorted({*self.attributes, *(table if is_open else ())}):
+            uses = self.attributes.get(name, [_ANY_USE])
+            own_uses = [use for use in uses if not use.assigns or use.owner in owners]
+            may_be_assigned = any(use.assigns and not use.owner.startswith("self of ") for use in uses)
+            if is_object and type(getattr(type(holder), name, None)) is functools.cached_property:
+                may_be_assigned = True
+            may_appear = is_object or any(name in vars(base) for base in bases)
+            exists = name in table or (may_appear and may_be_assigned) or any(x.assigns for x in own_uses)
+            if not exists or name.endswith("__") or name == "_abc_impl":
+                continue
+            if bases:
+                place = self._add(holder, name, f"{label}.{name}", _access_class_attribute(holder, name))
+            else:
+                place = self._add(table, name, f"{label}.{name}", _access_entry(table, name))
+            place.uses += own_uses
+            place.may_be_assigned |= may_be_assigned and not callable(place.read())
+
+    def _add(self, holder: object, key: str | int, label: str, access: Access) -> Place:
+        if (id(holder), key) not in self.by_key:
+            self.by_key[id(holder), key] = Place((id(holder), key), label, *access)
+        return self.by_key[id(holder), key]
+
+    def _is_plain(self, value: object) -> bool:
+        """Recognise an object of the user's that keeps all its state in its ``__dict__``."""
+        bases = [base for base in type(value).__mro__ if base.__name__ not in NEUTRAL_BASES]
+        is_users = bool(bases) and all(map(self._code.is_users_class, bases))
+        return is_users and not any("__slots__" in vars(base) for base in bases)
+
+
+def _list_parameter_uses(function: FunctionType, name: str) -> list[Use]:
+    uses = (use for use in list_uses(function.__code__) if use.name == name)
+    return [use for use in uses if use.scope in ("local", "cell") and not use.assigns]
+
+
+# These return functions that read and swap a variable, without running any of the user's code.
+
+
+def _access_entry(table: dict[str, Any], name: str) -> Access:
+    def swap(value: Any) -> Any:
+        if value is UNSET:
+            return table.pop(name, UNSET)
+        previous = table.get(name, UNSET)
+        table[name] = value
+        return previous
+
+    return functools.partial(table.get, name, UNSET), swap
+
+
+def _access_class_attribute(cls: type, name: str) -> Access:
+    table = vars(cls)
+
+    def swap(value: Any) -> Any:
+        previous = table.get(name, UNSET)
+        if value is not UNSET:
+            type.__setattr__(cls, name, value)
+        elif previous is not UNSET:
+            type.__delattr__(cls, name)
+        return previous
+
+    return functools.partial(table.get, name, UNSET), swap
+
+
+def _access_cell(cell: CellType) -> Access:
+    def read() -> Any:
+        try:
+            return cell.cell_contents
+        except ValueError:
+            return UNSET
+
+    def swap(value: Any) -> Any:
+        previous = read()
+        if value is not UNSET:
+            cell.cell_contents = value
+        elif previous is not UNSET:
+            del cell.cell_contents
+        return previous
+
+    return read, swap
+
+
+def _access_item(
+    read_all: Callable[[], tuple[Any, ...]], replace: Callable[[tuple[Any, ...]], None], position: int
+) -> Access:
+    def swap(value: Any) -> Any:
+        items = read_all()
+        replace((*items[:position], value, *items[position + 1 :]))
+        return items[position]
+
+    return lambda: read_all()[position], swap

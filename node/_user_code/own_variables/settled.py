@@ -1,0 +1,59 @@
+"""Find the user's objects that no code changes. A copy of one would not be equal to it."""
+
+from collections.abc import Callable
+from typing import Any
+
+from vicinal.node._user_code.own_variables.copies import is_constant
+from vicinal.node._user_code.own_variables.places import NEUTRAL_BASES, Places
+from vicinal.node._user_code.shared_state.contents import list_parts
+
+
+class SettledObjects:
+    """Recognises the objects that are compared by identity, and whose attributes code only looks at.
+
+    Args:
+        kept: as for ``is_constant``. It gains the addresses of the objects that are found.
+    """
+
+    def __init__(self, places: Places, is_users_class: Callable[[type], bool], kept: set[int]) -> None:
+        self._attributes = places.attributes
+        self._is_users_class = is_users_class
+        self._kept = kept
+        self._changed_owners = {x.owner for uses in places.attributes.values() for x in uses if x.assigns}
+
+    def keep(self, value: object) -> list[object]:
+        """Let the settled objects in a value keep their identity, and return the new ones."""
+        found = []
+        for part in reversed(list_parts(value, self._is_users_class)):  # the inner ones first
+            if id(part) not in self._kept and self._is_settled(part):
+                self._kept.add(id(part))
+                found.append(part)
+        return found
+
+    def _is_settled(self, value: object) -> bool:
+        kind = type(value)
+        if kind.__hash__ is not object.__hash__ or not self._is_users_class(kind):
+            return False
+        bases = [base for base in kind.__mro__ if base.__name__ not in NEUTRAL_BASES]
+        if not all(map(self._is_users_class, bases)):
+            return False
+        if any(f"self of {base.__qualname__}" in self._changed_owners for base in bases):
+            return False
+        state = object.__getstate__(value)
+        tables = state if type(state) is tuple else (state,)
+        attributes = [pair for table in tables if table for pair in table.items()]
+        return all(self._is_fixed(*pair) for pair in attributes) and not any(
+            use.assigns and not use.owner.startswith("self of ")
+            for base in bases
+            for name in vars(base)
+            for use in self._attributes.get(name, ())
+        )
+
+    def _is_fixed(self, name: str, value: Any) -> bool:
+        uses = [x for x in self._attributes.get(name, ()) if not x.owner.startswith("self of ")]
+        if any(use.assigns for use in uses):
+            return False
+        if type(value) in (list, dict, set) and all(use.looks for use in uses):
+            items = (*value, *value.values()) if type(value) is dict else value
+            return all(is_constant(item, self._kept) for item in items)
+        return is_constant(value, self._kept)

@@ -1,0 +1,75 @@
+"""Keep what no agent reads from other processes. A debug list may hold private inputs."""
+
+import contextlib
+import copy
+import re
+from collections import defaultdict, deque
+from collections.abc import Iterator, Sequence
+from types import ModuleType, SimpleNamespace
+from typing import Any
+
+import numpy as np
+
+from vicinal.node._user_code.own_variables.current import OwnVariables
+from vicinal.node._user_code.own_variables.places import UNSET, Place
+from vicinal.node._user_code.own_variables.variables import Variables
+from vicinal.node._user_code.shared_state.contents import list_parts
+
+
+@contextlib.contextmanager
+def hide_unread_values(paths: Sequence[str], objects: Sequence[object] = ()) -> Iterator[None]:
+    """In the ``with`` block, blank what this code only adds to, and remove what it only seems to mention."""
+    variables = Variables(paths, objects, agents=1)
+    values = {note.swap: _blank_note(note) for note in variables.notes}
+    values |= {place.swap: UNSET for place in _list_namesakes(variables)}
+    with OwnVariables(list(values), list(values.values()), variables.lock).swapped_in():
+        yield
+
+
+def _blank_note(note: Place) -> object:
+    value = note.read()
+    needs_no_entry = ("=", ".", "A", "S") if isinstance(value, dict) else ("=", ".", "A")
+    is_flat = all(x.tail.startswith(needs_no_entry) for x in note.uses)
+    if is_flat and isinstance(value, list | dict | deque):
+        (empty := copy.copy(value)).clear()
+        return empty
+    return _blank(value, set())
+
+
+def _blank(value: Any, outer: set[int]) -> object:
+    """Return a value of the same shape, to which code can add in the same ways."""
+    if type(value) in (int, float, complex, bool, str, bytes, set) or isinstance(value, np.number):
+        return type(value)()
+    if isinstance(value, np.ndarray):
+        return np.zeros_like(value)
+    if id(value) in outer:
+        return None
+    outer = outer | {id(value)}
+    if type(value) is SimpleNamespace:
+        return SimpleNamespace(**{name: _blank(item, outer) for name, item in vars(value).items()})
+    if type(value) in (list, tuple, deque):
+        return type(value)(_blank(item, outer) for item in value)
+    if isinstance(value, dict):
+        blank = copy.copy(value)
+        for key, item in value.items():
+            blank[key] = _blank(item, outer)
+        return blank
+    return value
+
+
+def _list_namesakes(variables: Variables) -> Iterator[Place]:
+    """Yield the data of modules that is only named like an attribute, such as ``config.private``."""
+    tails = defaultdict[int, list[str]](list)  # by the address of a module's namespace
+    for place in variables.places.values():
+        for part in list_parts(place.read(), variables.code.is_users_class):
+            if type(part) is ModuleType:
+                tails[id(vars(part))] += [x.tail for x in place.uses] if part is place.read() else ["?"]
+    for module in variables.code.list_inner_imports():
+        tails[id(vars(module))].append("?")
+    for place in variables.places.values():
+        holder, name = place.key
+        found = [re.match(r"\.(\w+) ", tail) for tail in tails.get(holder, ())]
+        names = {match[1] if match else name for match in found}  # a module that is passed on may show all
+        is_data = not (callable(place.read()) or type(place.read()) is ModuleType)
+        if found and name not in names and is_data and not variables.code.mentions_global(holder, name):
+            yield place

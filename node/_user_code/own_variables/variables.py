@@ -1,0 +1,443 @@
+"""Decide which variables each agent needs for itself, and give it copies of those.
+
+==============================================  ==============================================
+variable                                        treatment
+==============================================  ==============================================
+a constant, or a flat table that is only read   left alone
+only added to, as by ``log.append(x)``          stays the user's
+large and not visibly changed, or not copyable  shared, and compared at the end
+any other                                       copied for each start, and swapped in each step
+==============================================  ==============================================
+"""
+
+import contextlib
+import functools
+import itertools
+import math
+import threading
+import weakref
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from types import BuiltinFunctionType, SimpleNamespace
+from typing import Any
+
+import numpy as np
+
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import format_name_list
+from vicinal.node._user_code.own_variables import generators
+from vicinal.node._user_code.own_variables.copies import Copies, TooLarge, is_constant
+from vicinal.node._user_code.own_variables.current import CURRENT, OwnVariables
+from vicinal.node._user_code.own_variables.places import Place, Places
+from vicinal.node._user_code.own_variables.settled import SettledObjects
+from vicinal.node._user_code.own_variables.updates import Update
+from vicinal.node._user_code.own_variables.uses import ADDING_METHODS, only_add
+from vicinal.node._user_code.shared_state.contents import fingerprint, is_opaque_iterator, list_parts
+from vicinal.node._user_code.shared_state.digests import digest_value
+from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, AgentCode
+
+# A value that no code visibly changes is large if its pickle exceeds the first size for one agent or the
+# second for all, or its arrays the third for all. These are plain choices.
+_MAX_BYTES = 2**16
+_MAX_BYTES_FOR_ALL = 2**22
+_MAX_MAPPED_FOR_ALL = 2**28
+_NOTEBOOKS = (list, dict, set, deque, defaultdict, Counter, OrderedDict, SimpleNamespace, np.ndarray)
+# Code that is handed to one of these runs between an agent's steps, except in a simulation.
+_BETWEEN_STEPS = frozenset(
+    [
+        "Thread",
+        "Timer",
+        "submit",
+        "to_thread",
+        "run_in_executor",
+        "call_soon",
+        "call_later",
+        "call_at",
+        "add_done_callback",
+        "create_connection",
+        "create_server",
+        "create_datagram_endpoint",
+    ]
+)
+
+# Runs in several threads may reach the same variables, and then take turns.
+_locks = weakref.WeakValueDictionary[object, Any]()
+_registry_lock = threading.Lock()
+
+
+class Variables:
+    """The variables of the agents' code, as they are when a run begins.
+
+    Args:
+        paths, objects: the agents' entry points, as for ``AgentCode``.
+        agents: their number in this process.
+        is_simulated: whether all callbacks of an agent get its variables, and not only its steps.
+        also_copied: whether to copy a variable although agents only add to it.
+    Attributes:
+        code: the functions and classes that agents can reach.
+        places: all their variables, by the keys of ``Places``.
+        own: those of which each agent gets a copy, each with the source of single copies.
+        notes: those to which agents only add.
+        draws: the label of a generator -> the agents that ``count_draws`` has seen draw from their copies.
+    """
+
+    def __init__(
+        self,
+        paths: Iterable[str],
+        objects: Sequence[object] = (),
+        *,
+        agents: int,
+        is_simulated: bool = False,
+        also_copied: Callable[[Place], bool] = lambda note: False,
+    ) -> None:
+        self.code = AgentCode(paths, [part for x in objects for part in list_parts(x, lambda cls: False)])
+        self.draws = defaultdict[str, set[str]](set)
+        self._entry_points = [*self.code.entry_points, *objects]
+        self._agents = agents
+        self._also_copied = also_copied
+        self._running = weakref.WeakSet[OwnVariables]()
+        self._given_generators: list[tuple[str, dict[str, object]]] = []  # by agent
+        self._cache_places = defaultdict[object, set[Place]](set)
+        self._cache_makers: dict[object, Callable[[], object]] = {}
+        self._results: dict[int, tuple[object, Copies | None]] = {}  # of caches, by address
+        self._torch_seed = generators.read_torch_seed()
+        places = Places(self.code, self._entry_points)
+        self.lock = _choose_lock(places)
+        with self.lock:
+            while self.code.add(self._sort(places)):  # the values have held further code
+                places = Places(self.code, self._entry_points)
+            self._take_copies()
+            self._copy_aliases()
+        self._may_seed = any(use.name == "seed" and use.tail.startswith("(") for use in places.uses)
+        self._runs_between_steps = not is_simulated and any(x.name in _BETWEEN_STEPS for x in places.uses)
+
+    # Sorting
+
+    def _sort(self, places: Places) -> list[object]:
+        """Choose the treatment of each variable, and return the objects in them that may lead to code."""
+        self.places = places.by_key
+        self.own: dict[Place, Copies] = {}
+        self.notes: list[Place] = []
+        self._kept = {*places.objects, *map(id, self.code.functions), *map(id, self.code.classes)}
+        self._fixed: dict[Place, object] = {}
+        self._uncopied: list[Place] = []
+        self._watched: list[tuple[str, Callable[[], object], object]] = []  # label, summary, its first value
+        self._settled = SettledObjects(places, self.code.is_users_class, self._kept)
+        for place in self.places.values():
+            self._keep_settled(place.label, place.read())
+        read = {id(place.read()) for place in self.places.values() if not only_add(place.uses)}
+        overlapping = _find_overlapping_arrays(place.read() for place in self.places.values())
+        for place in self.places.values():
+            if self._is_fixed(place):
+                self._fixed[place] = place.read()
+            elif id(place.read()) in overlapping:
+                self._uncopied.append(place)
+                self._share_uncopied(place.label, place.read())
+            elif self._is_note(place, read) and not self._also_copied(place):
+                self.notes.append(place)
+            else:
+                self._copy_or_share(place)
+        for value in places.objects.values():
+            self._watch(f"a {type(value).__name__}", functools.partial(_list_attribute_names, value))
+        for entry_point in self._entry_points:
+            owner = getattr(entry_point, "__self__", entry_point)
+            if not is_constant(owner, self._kept):  # no variable holds it, so nothing can be swapped
+                self._share_uncopied(f"the {type(owner).__name__} object", owner)
+        return [*places.objects.values(), *(x for copies in self.own.values() for x in copies.constants)]
+
+    def _keep_settled(self, label: str, value: object) -> None:
+        if settled := self._settled.keep(value):
+            self._share_uncopied(label, settled)
+
+    def _is_fixed(self, place: Place) -> bool:
+        value = place.read()
+        if place.may_be_assigned or any(use.assigns for use in place.uses):
+            return False
+        if type(value) in (list, dict, set) and all(use.looks for use in place.uses):
+            items = (*value, *value.values()) if type(value) is dict else value
+            return all(is_constant(item, self._kept) for item in items)
+        return is_constant(value, self._kept)
+
+    def _is_note(self, place: Place, read: Container[int]) -> bool:
+        """Recognise a value that agents only add to, by methods that are known.
+
+        Args:
+            read: the addresses of the values of the variables that agents read.
+        """
+        value = place.read()
+        if type(value) is BuiltinFunctionType:  # such as `report = events.append`
+            return value.__name__ in ADDING_METHODS and id(value.__self__) not in read
+        if not only_add(place.uses):
+            return False
+        return all(
+            (id(part) not in read and (_is_notebook(part) or part is not value)) or is_constant(part, ())
+            for part in list_parts(value, lambda cls: False)
+        )
+
+    def _copy_or_share(self, place: Place) -> None:
+        value = place.read()
+        if type(value) is CACHED_FUNCTION:
+            self._cache_places[value].add(place)
+        try:
+            self.own[place] = self._copy(value, is_limited=not place.is_written)
+        except TooLarge as error:
+            self._share_large(place.label, value, error)
+        except Exception:  # an object's own `__reduce__` may raise anything
+            self._uncopied.append(place)
+            self._share_uncopied(place.label, value)
+
+    def _copy(self, value: object, *, is_limited: bool) -> Copies:
+        """Return a source of copies that is known to work. ``TooLarge`` holds it if only its arrays are."""
+        limit = min(_MAX_BYTES, _MAX_BYTES_FOR_ALL // self._agents) if is_limited else math.inf
+        copies = self.pickle(value, limit)
+        if is_limited and copies.mapped_bytes * self._agents > _MAX_MAPPED_FOR_ALL:
+            raise TooLarge(copies)
+        if not copies.buffers:  # whose file would be written in vain
+            copies.make()
+        return copies
+
+    def pickle(self, value: object, max_bytes: float = math.inf) -> Copies:
+        """Return a source of copies of a value, in which the agents' code and objects keep their identity."""
+        return Copies(value, self._kept, self._prepare_cache, max_bytes)
+
+    def _share_large(self, label: str, value: object, error: TooLarge) -> None:
+        for copies in error.args:  # a digest only samples arrays
+            self._watch(label, copies.sum_arrays)
+        if not (error.args and type(value) is np.ndarray):
+            self._watch(label, functools.partial(digest_value, value, self.code.is_users_class))
+
+    def _share_uncopied(self, label: str, value: object) -> None:
+        self._watch(label, functools.partial(fingerprint, value, self.code.is_users_class))
+
+    def _watch(self, label: str, summarise: Callable[[], object]) -> None:
+        self._watched.append((label, summarise, summarise()))
+
+    def _take_copies(self) -> None:
+        """Pickle all values together, so that they go on sharing their parts."""
+        originals = {
+            place.label if generator is place.read() else f"generator {k} in {place.label}": generator
+            for place, copies in self.own.items()
+            if not any(use.tail.startswith(".seed (") for use in place.uses)
+            for k, generator in enumerate(copies.generators, 1)
+        }
+        self._generator_states = {label: generators.read_state(x) for label, x in originals.items()}
+        self._copies = self.pickle(([place.read() for place in self.own], originals))
+
+    def _copy_aliases(self) -> None:
+        """Copy the further variables that lead to an object which is copied anyway."""
+        copied = self._copies.list_copied()
+        for place in (*self.notes, *self._fixed) if self.own else ():
+            value = place.read()
+            target = value.__self__ if type(value) is BuiltinFunctionType else value
+            if _is_notebook(target) and id(target) in copied:
+                self.own[place] = self.pickle(value)
+                self._take_copies()
+        self.notes = [place for place in self.notes if place not in self.own]
+
+    # Caches
+
+    def _prepare_cache(self, cached: Any) -> Callable[[], object]:
+        """Return a function that makes an agent's own version of a function of ``functools.cache``."""
+        if cached not in self._cache_makers:
+            find_source = functools.cache(lambda: self._choose_source(cached))  # once all is sorted
+            self._cache_makers[cached] = lambda: functools.lru_cache(**cached.cache_parameters())(
+                functools.wraps(cached.__wrapped__)(lambda *x, **keywords: find_source()(*x, **keywords))
+            )
+        return self._cache_makers[cached]
+
+    def _choose_source(self, cached: Any) -> Callable[..., object]:
+        """Return what fills an agent's cache. A result that is the same for all is computed only once."""
+        function: Callable[..., object] = cached.__wrapped__
+        mentioned = map(self.places.get, Places(AgentCode((), [function]), ()).by_key)
+        if any(place in self.own and place.is_written for place in mentioned if place):
+            return function
+
+        # A recursion goes straight to the original, since the wrappers would triple its depth.
+        swaps = [place.swap for place in self._cache_places[cached]]
+
+        def copy_result(*arguments: object, **keywords: object) -> object:
+            if not is_constant((*arguments, *keywords.values()), self._kept):
+                return function(*arguments, **keywords)  # it is about an object of this agent
+            with contextlib.ExitStack() as stack:
+                if self.lock.acquire(blocking=False):  # an agent's thread would wait for its step for ever
+                    stack.callback(self.lock.release)
+                    stack.enter_context(OwnVariables(swaps, [cached] * len(swaps), self.lock).swapped_in())
+                result = cached(*arguments, **keywords)
+            if is_constant(result, self._kept):
+                return result
+            if id(result) not in self._results:
+                self._results[id(result)] = (
+                    result,
+                    self._copy_result(f"a result of {cached.__name__}", result),
+                )
+            _, copies = self._results[id(result)]
+            if copies is not None and copies.generators:  # its copies would all give the same numbers
+                return function(*arguments, **keywords)
+            return result if copies is None else copies.make()
+
+        return copy_result
+
+    def _copy_result(self, label: str, result: object) -> Copies | None:
+        self._keep_settled(label, result)
+        try:
+            return self._copy(result, is_limited=True)
+        except TooLarge as error:
+            self._share_large(label, result, error)
+        except Exception:  # as in `_copy_or_share`
+            self._share_uncopied(label, result)
+        return None
+
+    # During a run
+
+    @property
+    def has_generators(self) -> bool:
+        """Whether agents get copies of random generators."""
+        return bool(self._generator_states)
+
+    @property
+    def is_written(self) -> bool:
+        """Whether the agents' code visibly changes a variable that it also reads, or draws or seeds."""
+        return self._may_seed or self.has_generators or any(place.is_written for place in self.own)
+
+    @contextlib.contextmanager
+    def use(self) -> Iterator[None]:
+        """Give their own variables to the agents that start in the ``with`` block."""
+        token = CURRENT.set(self)
+        try:
+            yield
+        finally:
+            CURRENT.reset(token)
+
+    def start_agent(
+        self, agent: str, shared: Container[Place] = (), *, with_random: bool = True
+    ) -> OwnVariables | None:
+        """Return new variables for one incarnation of an agent, or None if it needs none.
+
+        Args:
+            shared: the variables to leave out.
+            with_random: whether an agent that seeds ``random`` needs its own state of that.
+        """
+        if not (self.own or self._may_seed) or (self._agents == 1 and self._runs_between_steps):
+            return None
+        values, copied_generators = self._copies.make()
+        if copied_generators:
+            self._given_generators.append((agent, copied_generators))
+        own = {place.swap: x for place, x in zip(self.own, values, strict=True) if place not in shared}
+        if self._may_seed:
+            own |= generators.start_global_generators(with_random=with_random)
+        if not own:
+            return None
+        self._running.add(variables := OwnVariables(list(own), list(own.values()), self.lock))
+        return variables
+
+    def copy_for_all(self, shared: Container[Place]) -> OwnVariables:
+        """Return one new copy of some variables of ``own``."""
+        values, _ = self._copies.make()
+        own = {place.swap: x for place, x in zip(self.own, values, strict=True) if place in shared}
+        return OwnVariables(list(own), list(own.values()), self.lock)
+
+    def pass_on_changes(self, shared: Container[Place]) -> None:
+        """Give the agents what the caller has changed since, as between the steps of a simulation."""
+        changed: dict[Place, Copies] = {}
+        for place, before in self.own.items():
+            if place not in shared and not (now := self.pickle(place.read())).matches(before):
+                self.own[place] = now
+                changed[place] = before
+        if changed:
+            self._take_copies()
+        for variables in self._running if changed else ():
+            for place, before in changed.items():
+                k = variables.swaps.index(place.swap)
+                update = Update(self._kept, self.pickle)
+                variables.values[k] = update.apply(variables.values[k], before.make(), self.own[place].make())
+
+    # After a run
+
+    def count_draws(self) -> None:
+        """Add to ``draws`` what the agents that have started since the last call have drawn from."""
+        for agent, copies in self._given_generators:
+            for label, generator in copies.items():
+                if generators.read_state(generator) != self._generator_states.get(label):
+                    self.draws[label].add(agent)
+        self._given_generators.clear()
+
+    def watch_originals(self) -> None:
+        """Fail the run if the copied variables change, because agents will run without their copies."""
+        for place in self.own:
+            self._watch(place.label, functools.partial(digest_value, place.read(), self.code.is_users_class))
+
+    def list_notices(self, shared: Container[str] = (), *, compares: bool = True) -> Iterator[Notice]:
+        """Yield a notice for each way in which agents have shared state. Most of them fail the run.
+
+        Args:
+            shared: the labels of the variables that the user has declared shared.
+            compares: whether only agents can have changed a variable since the start.
+        """
+        self.count_draws()
+        if notice := generators.describe_common_draws(self.draws):
+            yield notice
+        if self._agents == 1:
+            return
+        if self._torch_seed not in (None, generators.read_torch_seed()):
+            yield generators.SEEDED_TORCH
+        changed = self._list_changed() if compares else set()
+        changed.update(place.label for place in self._uncopied if place.is_written)
+        if labels := sorted(label for label in changed if label not in shared):
+            text = (
+                f"the agents changed {format_name_list(labels, 5)}, which they share here but not in "
+                "separate processes. vicinal copies for each agent only what is small or plainly assigned "
+                "to, and can be pickled; let each agent create its own. If the change cannot affect the "
+                "result, list shared-state in notices.ignore"
+            )
+            yield Notice("shared-state", text, "fault")
+        if iterators := [x for x in self._uncopied if is_opaque_iterator(x.read()) and x.label not in shared]:
+            text = f"agents in one process share {name_places(iterators)}; let each agent create its own"
+            yield Notice("shared-state", text)
+        if self._runs_between_steps and (written := [place for place in self.own if place.is_written]):
+            text = (
+                f"the agents change {name_places(written)}, and in one process their threads and callbacks "
+                "miss their copies; keep that state in local variables, or give each agent its own process"
+            )
+            yield Notice("shared-state", text, "fault")
+
+    def _list_changed(self) -> set[str]:
+        """Return the labels of the shared variables that have changed, as through ``setattr``."""
+        with self.lock:
+            changed = {label for label, summarise, first in self._watched if summarise() != first}
+            replaced = (
+                x for x, value in self._fixed.items() if x.read() is not value and not callable(value)
+            )
+            return changed | {place.label for place in replaced}
+
+
+def name_places(places: Iterable[Place]) -> str:
+    """Name the first few variables, and count the others."""
+    return format_name_list(sorted({place.label for place in places}), 5)
+
+
+def _is_notebook(value: object) -> bool:
+    return type(value) in _NOTEBOOKS or type(value).__module__ in ("queue", "_queue", "asyncio.queues")
+
+
+def _find_overlapping_arrays(values: Iterable[object]) -> set[int]:
+    """Return the addresses of the arrays that share their memory with another, as their copies would not."""
+    arrays = {id(value): value for value in values if type(value) is np.ndarray}
+    pairs = itertools.combinations(arrays.values(), 2)
+    return {id(array) for pair in pairs if np.may_share_memory(*pair) for array in pair}
+
+
+def _list_attribute_names(instance: object) -> set[str]:
+    declared = (vars(base).items() for base in type(instance).__mro__)
+    cached = {name for table in declared for name, x in table if type(x) is functools.cached_property}
+    return vars(instance).keys() - cached
+
+
+def _choose_lock(places: Places) -> threading.RLock:
+    """Return the lock of another run with one of these variables, or else a new one."""
+    if CURRENT.get() is not None:  # an agent has started this run, and holds that lock while it waits
+        return threading.RLock()
+    keys = [x.key for x in places.by_key.values() if x.is_written or not is_constant(x.read(), ())]
+    with _registry_lock:
+        lock = next(filter(None, map(_locks.get, keys)), None) or threading.RLock()
+        _locks.update(dict.fromkeys(keys, lock))
+    return lock

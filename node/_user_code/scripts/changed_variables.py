@@ -1,0 +1,70 @@
+"""Find the variables of the user's modules that the script has changed.
+
+The script's text shows only the names that it assigns to, and ``self.rate = 1`` does not change
+``model.rate``. So a variable of such a name is compared with its value after an import in a new process.
+Unlike that of ``fresh_import``, this process has the program's folder, arguments and environment.
+"""
+
+import importlib
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path
+
+from vicinal.node._user_code.scripts.comparison import digest_object
+from vicinal.node._user_code.scripts.sources import list_names_in_targets
+
+# The name of an imported module, and that of one of its variables.
+type ModuleVariable = tuple[str, str]
+
+
+def list_changed_variables(variables: Collection[ModuleVariable]) -> list[ModuleVariable]:
+    """Return those whose name the script assigns to, and to which a new import gives another value.
+
+    If that import fails, all with such a name count as changed.
+    """
+    assigned = list_names_in_targets(vars(sys.modules["__main__"])) if variables else set()
+    suspects = sorted({(module, name) for module, name in variables if name in assigned})
+    if not suspects or (imported := _digest_in_new_process(suspects)) is None:
+        return suspects
+    live = _digest_variables(suspects)
+    return [x for x, here, there in zip(suspects, live, imported, strict=True) if not here or here != there]
+
+
+def _digest_variables(variables: Iterable[ModuleVariable]) -> list[str | None]:
+    """Return the digest of each value, or None if it is missing or nested too deeply."""
+    digests: list[str | None] = []
+    for module, name in variables:
+        scope = vars(importlib.import_module(module))
+        try:
+            digests.append(digest_object(scope[name]) if name in scope else None)
+        except RecursionError:
+            digests.append(None)
+    return digests
+
+
+def _digest_in_new_process(variables: Sequence[ModuleVariable]) -> list[str | None] | None:
+    request = {"path": [*map(str, sys.path)], "arguments": sys.argv, "variables": variables}
+    optimisation = ["-O"] * sys.flags.optimize  # it changes the bytecode
+    with tempfile.TemporaryDirectory() as folder:
+        answer = Path(folder, "answer.json")
+        command = [sys.executable, "-B", "-P", *optimisation, "-m", __name__, str(answer)]
+        subprocess.run(command, input=json.dumps(request).encode(), capture_output=True, check=False)
+        return json.loads(answer.read_text()) if answer.exists() else None
+
+
+def _answer_request(answer: Path) -> None:
+    request = json.load(sys.stdin)
+    sys.path[:] = request["path"]
+    sys.argv[:] = request["arguments"]
+    answer.write_text(json.dumps(_digest_variables(request["variables"])))
+
+
+if __name__ == "__main__":
+    try:
+        _answer_request(Path(sys.argv[1]))
+    finally:
+        os._exit(0)  # without the user's threads and exit handlers; a missing answer shows a failure

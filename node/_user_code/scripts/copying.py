@@ -1,0 +1,128 @@
+"""Copy a script's code, and say in the user's names what goes with it or what stands in the way."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from types import FunctionType
+from typing import TYPE_CHECKING
+
+from vicinal._base.annotations import read_hints
+from vicinal._base.user_errors import as_user_error
+from vicinal.errors import UserError
+from vicinal.node._user_code.classes import find_name
+from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.own_variables.current_values import CurrentValues
+from vicinal.node._user_code.script_objects import SCRIPT_PREFIX, function_name
+from vicinal.node._user_code.shared_state.variables import AgentCode, list_bound_values
+from vicinal.node._user_code.source_files import is_bundled, is_user_file
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.script_copy import ScriptCopy
+
+# A larger value is seldom a setting, and every process would get it although its import makes it too.
+_MAX_MODULE_VALUE_BYTES = 2**20
+
+
+def copy_script_code(
+    paths: Iterable[str],
+    input_tables: Iterable[object] = (),
+    classes: Iterable[type] = (),
+    *,
+    values_of: Sequence[str] = (),
+) -> ScriptCopy | None:
+    """Copy the objects that are named ``__main__:name``, with their current values. Return None if there are
+    none.
+
+    Args:
+        input_tables: the tables of all agents' private inputs, which the code must not reach.
+        values_of: the ``module:name`` of code that needs the current values of the user's modules.
+    Raises:
+        UserError: naming what cannot be copied.
+    """
+    with as_user_error(ValueError):
+        objects = {path: import_object(path) for path in paths if path.startswith(SCRIPT_PREFIX)}
+    objects |= {f"class {find_name(cls)}": cls for cls in classes}
+    tables = [table for table in input_tables if not isinstance(table, str | None)]
+    entry_points = list(objects.values())
+    # Following the code also completes its lazy imports, which have no pickle.
+    code = AgentCode(values_of, entry_points)
+    if values_of and (current := find_current_values(code, tables)):
+        objects["current values"] = current
+    return copy_value(objects, entry_points, tables) if objects else None
+
+
+def find_current_values(code: AgentCode, input_tables: Sequence[object] = ()) -> CurrentValues:
+    """Return the values of the user's modules that some code mentions, as far as they can be sent."""
+
+    def can_send(value: object) -> bool:
+        if type(value) in (int, float, bool, type(None)):
+            return True
+        from vicinal.node._user_code.scripts.pickler import NotCopyable, ScriptPickler
+
+        try:
+            ScriptPickler(_MAX_MODULE_VALUE_BYTES).make_copy(value, input_tables)
+        except NotCopyable:
+            return False
+        return True
+
+    return CurrentValues(code, can_send)
+
+
+def copy_value(
+    value: object, entry_points: Sequence[object], input_tables: Sequence[object] = ()
+) -> ScriptCopy:
+    """Return a copy of a value that holds these functions and classes.
+
+    Raises:
+        UserError: naming what cannot be copied.
+    """
+    from vicinal.node._user_code.scripts.pickler import (  # code in modules needs neither
+        NotCopyable,
+        ScriptPickler,
+    )
+
+    def find_obstacle(part: object) -> str | None:
+        try:
+            ScriptPickler().make_copy(part, input_tables)
+        except NotCopyable as obstacle:
+            return str(obstacle)
+        return None
+
+    pickler = ScriptPickler()
+    try:
+        return pickler.make_copy(value, input_tables)
+    except NotCopyable as error:
+        variables = _list_variables(entry_points, pickler.definitions)
+        causes = {label: part for label, part in variables if find_obstacle(part) == str(error)}
+        # The user's functions and classes usually fail only because of what they mention.
+        data = [label for label, part in causes.items() if not _is_users_definition(part)]
+        names = ", ".join(data or causes or map(function_name, entry_points))
+        raise UserError(f"{names} cannot be copied to other processes: {error}") from None
+
+
+def _is_users_definition(value: object) -> bool:
+    return (
+        is_user_file(value.__code__.co_filename) if type(value) is FunctionType else isinstance(value, type)
+    )
+
+
+def _list_variables(
+    entry_points: Sequence[object], definitions: Sequence[object]
+) -> Iterator[tuple[str, object]]:
+    """Yield the label and value of everything that copied functions and classes may bring along."""
+    for entry_point in entry_points:
+        yield from list_bound_values(entry_point)
+    code = AgentCode((), definitions)
+    yield from code.list_values()
+    for cls in definitions:
+        if isinstance(cls, type) and code.is_users_class(cls):
+            prefix = f"{cls.__module__}.{cls.__qualname__}".removeprefix("__main__.")
+            yield from (
+                (f"{prefix}.{name}", x) for name, x in vars(cls).items() if _is_own_attribute(cls, name)
+            )
+
+
+def _is_own_attribute(cls: type, name: str) -> bool:
+    """Return whether a class attribute is neither Python's, nor a declaration that vicinal asks for."""
+    if name.startswith("_") or name in ("curvature", "model_config"):
+        return False
+    bases = filter(is_bundled, cls.__mro__)
+    return not any(hasattr(base, name) or name in read_hints(base) for base in bases)

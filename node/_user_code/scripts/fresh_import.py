@@ -1,0 +1,193 @@
+"""Import the code of a project as a container would, and compare its variables with the live ones.
+
+The import runs in a new process, without this program's folder, arguments and environment.
+"""
+
+import functools
+import importlib
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import traceback
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from types import FunctionType
+from typing import Any
+
+from vicinal.errors import UserError
+from vicinal.node._user_code.imports import extend_import_path
+from vicinal.node._user_code.scripts.comparison import digest_object, list_members
+from vicinal.node._user_code.scripts.source_module import USE_MODULE
+from vicinal.node._user_code.shared_state.variables import AgentCode
+from vicinal.node._user_code.source_files import is_library_path, is_users_module
+
+# Python and its libraries need these environment variables to start.
+_SYSTEM_VARIABLE = re.compile(
+    r"PATH|HOME|LANG|TMP|TMPDIR|TEMP|USERPROFILE|SYSTEMROOT|WINDIR|(LOCAL)?APPDATA|(PYTHON|(DY)?LD_|LC_).*"
+)
+_SYSTEM_FOLDERS = ("/dev/", "/proc/", "/sys/", "/usr/share/")
+_READ_IT_FIRST = "read it in the script, and pass the data as rules= or private="
+
+
+def list_unequal_imports(
+    files: Mapping[str, bytes], variables: Mapping[str, object]
+) -> list[tuple[str, str]]:
+    """Return the variables to which an import of these files does not give their live values.
+
+    Each comes with "", or with ".name" for an attribute of a class.
+
+    Args:
+        variables: the live values by ``module:name``.
+    Raises:
+        UserError: if the import fails.
+    """
+    live = {path: _digest_variable(value) for path, value in variables.items()}
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary).resolve()
+        for name, content in files.items():
+            (folder / "code" / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / "code" / name).write_bytes(content)
+        (folder / "empty").mkdir()
+        (folder / "request.json").write_text(json.dumps(list(live)))
+        optimisation = ["-O"] * sys.flags.optimize  # it changes the bytecode
+        command = [sys.executable, "-B", "-P", *optimisation, "-m", __name__, str(folder)]
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        if not (folder / "answer.json").exists():
+            reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            raise UserError(
+                f"an import of the agent's code ends its process with {done.returncode}: {reason}"
+            )
+        fresh = json.loads((folder / "answer.json").read_text())
+    if isinstance(fresh, str):
+        raise UserError(fresh)
+    return [
+        (path, member)
+        for path, digests in live.items()
+        for member, digest in digests.items()
+        if fresh[path].get(member) != digest
+    ]
+
+
+def _digest_variable(value: object) -> dict[str, str]:
+    """Return the digest of a value under "", after those of a class's attributes, which errors can name."""
+    if _is_dispatcher(value):  # the rest of it is a cache, which calls have filled
+        value = dict(vars(value)["registry"])
+    members = list_members(value) if isinstance(value, type) and is_users_module(value.__module__) else {}
+    data = {f".{name}": x for name, x in members.items() if not hasattr(type(x), "__get__")}
+    try:
+        return {name: digest_object(part) for name, part in (data | {"": value}).items()}
+    except RecursionError:
+        raise UserError(f"a {type(value).__name__} is nested too deeply; {_READ_IT_FIRST}") from None
+
+
+def _is_dispatcher(value: object) -> bool:
+    """Return whether ``functools.singledispatch`` has made a value."""
+    return type(value) is FunctionType and value.__code__.co_qualname.startswith("singledispatch.")
+
+
+def refuse_difference(path: str, value: object, written: str) -> UserError:
+    """Return the error for a variable that differs. The module ``written`` holds the script's code."""
+    module, _, name = path.partition(":")
+    if "@pytest_ar" in AgentCode((), [value]).list_names():
+        return UserError(
+            f"pytest has rewritten an assert in {name} or in code that it calls, so that code cannot be "
+            "compared with its source text; move it to a module that is no test, or put the word "
+            "PYTEST_DONT_REWRITE into the docstring of its module"
+        )
+    if _is_dispatcher(value) and value.__module__ == "__main__":
+        return UserError(
+            f"{name} is a singledispatch function, whose registered implementations cannot be written as "
+            f"text; {USE_MODULE}"
+        )
+    if module == written:
+        return UserError(
+            f"{name} is no longer what its source text defines: it, or something that its definition reads, "
+            "was changed afterwards; put the change into the definition and run that again, or pass the "
+            "value as rules="
+        )
+    return UserError(
+        f"{module}.{name} differs from what a new import of {module} gives it, so the containers would run "
+        "something else; state it in that file and restart Python, or pass it as rules= or private="
+    )
+
+
+def _list_frames_in(folder: Path, frames: traceback.StackSummary) -> list[traceback.FrameSummary]:
+    return [frame for frame in frames if Path(frame.filename).is_relative_to(folder)]
+
+
+def _format_frame(folder: Path, frame: traceback.FrameSummary) -> str:
+    return f"`{(frame.line or '')[:100]}` in {Path(frame.filename).relative_to(folder).as_posix()}"
+
+
+def _watch_files(folder: Path, errors: list[str], event: str, arguments: tuple[Any, ...]) -> None:
+    """As an audit hook, stop the code in a folder from opening files that a container would not have."""
+    if event != "open" or isinstance(arguments[0], int):
+        return
+    file = os.path.abspath(os.fsdecode(arguments[0]))
+    if Path(file).is_relative_to(folder) or file.startswith(_SYSTEM_FOLDERS) or is_library_path(file):
+        return
+    if not (arguments[2] & (os.O_WRONLY | os.O_RDWR) or os.path.isfile(file)):
+        return  # the import fails, or takes a default that the comparison sees
+    for frame in traceback.StackSummary.extract(traceback.walk_stack(sys._getframe()), lookup_lines=False):
+        if frame.filename.startswith("<frozen importlib"):
+            return  # a library is being imported
+        if _list_frames_in(folder, traceback.StackSummary([frame])):
+            errors.append(_describe_opened_file(_format_frame(folder, frame)))
+            raise PermissionError(file)
+
+
+def _describe_opened_file(place: str) -> str:
+    return f"{place} opens a file on import, which the containers do not have; {_READ_IT_FIRST}"
+
+
+def _describe_failure(folder: Path, error: BaseException) -> str:
+    frames = _list_frames_in(folder, traceback.extract_tb(error.__traceback__))
+    place = _format_frame(folder, frames[-1]) if frames else "the agent's code"
+    if isinstance(error, OSError):
+        return _describe_opened_file(place)
+    if isinstance(error, NameError) and error.name:
+        return (
+            f"{place} needs `{error.name}` before it has a value, as when decorators register classes or "
+            "inner functions call each other; move this code to the top level of a module beside the script"
+        )
+    return (
+        f"{place} fails without your script, its arguments and its environment ({error!r:.200}); pass what "
+        "it needs as rules= or private="
+    )
+
+
+def _digest_imported(paths: list[str]) -> Iterator[tuple[str, dict[str, str]]]:
+    modules = {name: importlib.import_module(name) for name in dict.fromkeys(x.split(":")[0] for x in paths)}
+    for path in paths:
+        module, _, name = path.partition(":")
+        yield path, _digest_variable(getattr(modules[module], name)) if hasattr(modules[module], name) else {}
+
+
+def _answer_request(folder: Path) -> None:
+    """Write the digests of the requested variables, or else the text of an error."""
+    paths = json.loads((folder / "request.json").read_text())
+    code = folder / "code"
+    sys.path[:] = [str(code), *map(os.path.abspath, sys.path)]
+    extend_import_path([str(code)])
+    os.chdir(folder / "empty")
+    del sys.argv[1:]
+    for name in [name for name in os.environ if not _SYSTEM_VARIABLE.fullmatch(name)]:
+        del os.environ[name]
+    with (folder / "answer").open("w") as answer:
+        errors: list[str] = []
+        digests = {}
+        sys.addaudithook(functools.partial(_watch_files, code, errors))
+        try:
+            digests = dict(_digest_imported(paths))
+        except BaseException as error:  # argparse exits
+            errors.append(_describe_failure(code, error))
+        json.dump(errors[0] if errors else digests, answer)
+    (folder / "answer").rename(folder / "answer.json")
+
+
+if __name__ == "__main__":
+    _answer_request(Path(sys.argv[1]))
+    os._exit(0)  # the user's threads and exit handlers are not needed

@@ -1,0 +1,118 @@
+"""Decide which texts may be secrets, and so must stay out of the files that a project hands out.
+
+Nothing tells a key from a town's name. So a text is held back unless it is short, stands in the source as a
+literal, names a node, or belongs to a variable that the user has declared public.
+"""
+
+import ast
+import contextlib
+import itertools
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from vicinal.node._user_code.scripts.sources import list_nodes
+from vicinal.node.secret_values import (
+    SECRET_VALUES_FILE,
+    SecretValues,
+    format_secret_values,
+    locate_secret_values,
+    read_secret_values,
+)
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.modules.bundle import UserCodeBundle
+
+_MIN_SECRET_CHARACTERS = 8  # this spares most computed names, and no shorter key is safe anyway
+
+
+class SecretTexts:
+    """The texts that one project holds back. Every text that is written for it passes ``hold_back``.
+
+    Args:
+        public: the variables whose texts may be handed out. A name covers its parts, as ``rules`` does
+            ``rules.town``.
+    Attributes:
+        values: the texts, by the name under which the project reads them.
+        variables: the variables in which they were found.
+    """
+
+    def __init__(self, public: Iterable[str] = ()) -> None:
+        self.values: dict[str, str] = {}
+        self.variables: dict[str, None] = {}
+        self._public_prefixes = tuple(f"{name}." for name in public)
+        self._public_texts: set[str | bytes] = set()
+        self._sources: set[str] = set()
+        self._names: dict[str, str] = {}
+
+    def allow_literals(self, sources: Iterable[str]) -> None:
+        """Count the literals in some Python code as public."""
+        for source in set(sources) - self._sources:
+            self._sources.add(source)
+            self.allow([node.value for node in list_nodes(source) if isinstance(node, ast.Constant)])
+
+    def allow(self, value: object) -> None:
+        """Count the texts in a value as public, such as the names of nodes."""
+        self._public_texts.update(_list_texts(value))
+
+    @contextlib.contextmanager
+    def allow_for_now(self, key: object) -> Iterator[None]:
+        """Count the texts of a dict's key as public while it is written, but not what an object holds."""
+        added = set(_list_texts(key)) - self._public_texts
+        self._public_texts |= added
+        try:
+            yield
+        finally:
+            self._public_texts -= added
+
+    def keep(self, values: Mapping[str, str]) -> None:
+        """Take over what an earlier project has held back, because its code still reads those names."""
+        self.values |= values
+        self.variables |= dict.fromkeys(values)
+
+    def hold_back(self, text: str | bytes, variable: str) -> str | None:
+        """Return the name under which the project reads a text, or None if the text may be handed out.
+
+        Bytes are kept as the text that they spell in Latin-1.
+        """
+        if len(text) < _MIN_SECRET_CHARACTERS or text in self._public_texts:
+            return None
+        if f"{variable}.".startswith(self._public_prefixes):
+            return None
+        self.variables[variable] = None
+        text = text.decode("latin-1") if isinstance(text, bytes) else text
+        if text not in self._names:
+            numbered = (f"{variable} {k}" for k in itertools.count(len(self.values) + 1))
+            name = next(x for x in itertools.chain([variable], numbered) if x not in self.values)
+            self._names[text] = name
+            self.values[name] = text
+        return self._names[text]
+
+
+def _list_texts(value: object) -> Iterator[str | bytes]:
+    if isinstance(value, str | bytes):
+        yield value
+    elif isinstance(value, Mapping | list | tuple | frozenset):
+        for part in value.values() if isinstance(value, Mapping) else value:
+            yield from _list_texts(part)
+
+
+def read_code_with_secrets(bundle: UserCodeBundle) -> dict[str, bytes]:
+    """Return the files for a container or worker: the user's modules and data, and the secrets they read."""
+    files = bundle.copied_files
+    if secrets := read_secrets_of_code(bundle):
+        files[SECRET_VALUES_FILE] = format_secret_values(secrets)
+    return files
+
+
+def read_secrets_of_code(bundle: UserCodeBundle) -> dict[str, str]:
+    """Return the secrets that some code names, if ``vicinal.compose`` has written it for a project.
+
+    Every container gets these, so they exclude the others in the file, which may be private inputs.
+    """
+    if (reader := bundle.full_imports.get(SecretValues.__module__)) is None:
+        return {}
+    sources = (code for name, code in bundle.contents.items() if name.endswith(".py"))
+    nodes = (node for code in sources for node in list_nodes(code.decode(errors="replace").lstrip("\ufeff")))
+    literals = {node.value for node in nodes if isinstance(node, ast.Constant)}
+    values = read_secret_values(locate_secret_values(reader))
+    return {name: value for name, value in values.items() if name in literals}

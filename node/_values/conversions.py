@@ -1,0 +1,120 @@
+"""The few values that arrive as another type, because they cannot be rebuilt. All others are refused."""
+
+import os
+from collections import UserString
+from collections.abc import Mapping, MappingView, Sequence
+from dataclasses import fields, is_dataclass
+from datetime import tzinfo
+from enum import Enum
+from typing import Any
+
+import numpy as np
+
+from vicinal._base.notice import Notice
+from vicinal.node._user_code.classes import NOTIFY, can_declare
+from vicinal.node._user_code.own_classes import is_own_class
+from vicinal.node._values.standard_types import UnsupportedValue, to_standard_zone
+
+# Each function gives the value itself as the base type, whatever a subclass makes of `str` or `int`.
+_BASES: dict[type, Any] = {
+    str: str.__str__,
+    int: int.__int__,
+    float: float.__float__,
+    bytes: bytes.__bytes__,
+    complex: complex.__complex__,
+    memoryview: bytes,
+    UserString: str,
+    Mapping: dict,
+    tuple: tuple,
+    set: set,
+    frozenset: frozenset,
+    Sequence: list,
+}
+_EXPECTED = (
+    "expected numbers, text, dates, containers, arrays, frames, graphs, or your own dataclass, enum, "
+    "NamedTuple or pydantic model"
+)
+
+
+def convert(value: Any, *, is_result: bool) -> Any:
+    """Return what arrives for a value whose type does not travel, or raise ``UnsupportedValue``.
+
+    Args:
+        is_result: whether the value is returned, or is a final state. Those may hold any dataclass or enum.
+    """
+    cls: Any = type(value)
+    if isinstance(value, type):
+        raise UnsupportedValue(value, f"expected an instance, {value.__name__}(...), and not the class")
+    if isinstance(value, np.generic):
+        if type(item := value.item()) is cls:
+            raise UnsupportedValue(value, "its precision differs between machines; convert it to a float")
+        return item
+    if hasattr(cls, "model_dump"):
+        return dump_model(value, advise_on_class(cls))
+    if is_dataclass(value) and isinstance(value, dict | list | set):
+        report_conversion(cls, "plain data", "to keep its class, hold its items in a field")
+        if not is_result:
+            return next(base for base in (dict, list, set) if isinstance(value, base))(value)
+    if is_dataclass(value) or isinstance(value, Enum):
+        return _convert_instance(value, is_result=is_result)
+    for base, to_base in _BASES.items():
+        if isinstance(value, base):
+            return to_base(value)
+    if isinstance(value, tzinfo) and (zone := to_standard_zone(value)) is not value:
+        return zone
+    if isinstance(value, np.ndarray):
+        if cls is not np.memmap:
+            report_conversion(cls, "a plain array", "convert it yourself")
+        return np.asarray(value)
+    if (to_list := getattr(value, "tolist", None) or getattr(value, "to_list", None)) is not None:
+        report_conversion(cls, "a list", "convert it to a list or a NumPy array yourself")
+        return to_list()
+    raise UnsupportedValue(value, _advise_on_value(value))
+
+
+def _convert_instance(value: Any, *, is_result: bool) -> Any:
+    cls = type(value)
+    is_enum = isinstance(value, Enum)
+    if can_declare(cls):  # vicinal's own results are meant to become dicts
+        if not (is_result or isinstance(value, (int, float, str, bytes, tuple, list, dict))):
+            raise UnsupportedValue(value, advise_on_class(cls))
+        report_conversion(cls, "its value" if is_enum else "a dict", advise_on_class(cls))
+    return value.value if is_enum else {field.name: getattr(value, field.name) for field in fields(value)}
+
+
+def dump_model(model: Any, advice: str) -> Any:
+    """Return a pydantic model as plain data, without its hidden fields."""
+    try:
+        plain = model.model_dump(mode="json")
+    except ValueError as error:
+        raise UnsupportedValue(model, f"{error}; {_EXPECTED}") from None
+    report_conversion(type(model), "a dict", advice)
+    return plain
+
+
+def advise_on_class(cls: type) -> str:
+    """Return how the instances of a class that the receiver cannot name would keep it."""
+    if is_own_class(cls):
+        return f"to keep its class, define {cls.__name__} at the top level of your file"
+    return f"to keep its class, call vicinal.message({cls.__name__}) at the top level of your file"
+
+
+def report_conversion(cls: type, plain: str, advice: str) -> None:
+    """Give the notice that the values of a class arrive as ``plain``."""
+    text = f"each {cls.__name__} arrives as {plain}, in which `match` and `isinstance` do not find the class"
+    notice = Notice("changed-types", f"{text}; {advice}")
+    NOTIFY.get()(notice, notice)
+
+
+def _advise_on_value(value: Any) -> str:
+    if isinstance(value, MappingView) or hasattr(value, "__next__"):
+        return "convert it with list(...)"
+    if hasattr(value, "toarray"):
+        return "convert it with its toarray()"
+    if isinstance(value, os.PathLike):
+        return "convert it with os.fspath(...)"
+    if callable(value):
+        return "code does not travel; use its name or its parameters, and let the agent call it"
+    if is_own_class(type(value)):
+        return f"to keep it, make {type(value).__name__} a dataclass"
+    return _EXPECTED

@@ -1,0 +1,420 @@
+"""Keep the types of data that is stored as JSON.
+
+An input is *packed*: tags inside it mark what JSON would lose. A result is *split* into plain data, which
+tables and checks read as usual, and its *types*, from which the user gets it back as it was.
+"""
+
+import ast
+import contextlib
+import json
+import math
+import os
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import numpy as np
+
+from vicinal.broker._arrays import has_portable_type
+from vicinal.node._arrays.references import KEY as ARRAY_KEY
+from vicinal.node._arrays.references import is_array, is_reference, load_arrays
+from vicinal.node._user_code.classes import OBJECT_TAG, find_name, name_own_classes
+from vicinal.node._values.data_limits import TOO_DEEP, describe_excess
+from vicinal.node._values.instances import (
+    KNOWN_TYPES,
+    MODEL_KEY,
+    Door,
+    UnreadableInstance,
+    encode_parts,
+    locate_refusal,
+    name_known_type,
+    rebuild,
+    show_plain,
+)
+from vicinal.node._values.library_types import build_graph
+from vicinal.node._values.nodes import key_from_json, key_to_json
+from vicinal.node._values.packing import KEYS_TAG, SET_TYPES
+from vicinal.node._values.standard_types import UnsupportedValue, sort_members
+
+TUPLE_TAG = "vicinal:tuple"
+_INFINITY_TAG = "vicinal:infinity"  # also for NaN
+_INTEGER_TAG = "vicinal:integer"
+_GRAPH_TAG = "vicinal:graph"  # up to version 0.21
+PACKED_NAN = {_INFINITY_TAG: "nan"}
+_SCALAR_TYPES = frozenset({float, int, str, bool, type(None)})
+# Python writes no integer of more than 4,300 digits as a decimal, and so not as JSON.
+_JSON_INTEGER_LIMIT = 10**4300
+_MAX_FLOAT_BITS = 1023  # tables and checks read a result's numbers as floats
+_MAX_INLINE_BYTES = 1 << 12  # a frame has an array for each column, and short ones do not deserve a file
+
+
+def name_keys(keys: Collection[Any]) -> list[str]:
+    """Return a different text for each key, also for 1 and "1"."""
+    names = [str(key) if type(key) in _SCALAR_TYPES else _name_key(key) for key in keys]
+    if len(set(names)) < len(names):
+        names = [repr(key) for key in keys]
+    return names if len(set(names)) == len(names) else [f"{name} {k}" for k, name in enumerate(names)]
+
+
+def _name_key(key: Any) -> str:
+    if isinstance(key, np.datetime64 | np.timedelta64):
+        return str(key)
+    if isinstance(key, frozenset):
+        return f"{{{', '.join(sorted(map(_name_key, key)))}}}"
+    return str(key_from_json(key_to_json(key)))
+
+
+def _unpack_key(key: Any) -> Any:
+    return tuple(map(_unpack_key, key)) if isinstance(key, list | tuple) else unpack_input(key)
+
+
+def is_json_data(value: object) -> bool:
+    """Return whether JSON can hold a value."""
+    try:
+        json.dumps(value, allow_nan=False)
+    except TypeError, ValueError:
+        return False
+    return True
+
+
+def stays_array(value: Any) -> bool:
+    """Return whether a value is an array of numbers or a tensor, either of which goes to an array's file."""
+    if isinstance(value, np.ndarray):
+        return type(value) is np.ndarray and has_portable_type(value)
+    return is_array(value)
+
+
+def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
+    """Return an input that survives JSON, apart from its arrays of numbers and any part that cannot travel.
+
+    Args:
+        may_be_packed: whether parts of it may have been packed before, which then stay as they are.
+            Otherwise a dict that looks like such a part is data.
+    """
+    return _InputPacker(may_be_packed=may_be_packed, leaves_unsupported=True).pack(value)
+
+
+def find_refusal(value: object) -> UnsupportedValue | None:
+    """Return why ``pack_input`` has left a value as it is, or None if it is no such value."""
+    try:
+        _InputPacker().pack(value)
+    except UnsupportedValue as error:
+        return locate_refusal(error, value)
+    return None
+
+
+@dataclass(frozen=True)
+class _InputPacker:
+    """The settings of ``pack_input``. An array of at most ``inline_bytes`` is packed too."""
+
+    door: Door = "input"
+    may_be_packed: bool = False
+    leaves_unsupported: bool = False
+    inline_bytes: float = -1
+
+    def pack(self, value: Any) -> Any:
+        kind = type(value)
+        if kind is float:
+            return value if math.isfinite(value) else {_INFINITY_TAG: str(value)}
+        if kind is int:
+            return value if abs(value) < _JSON_INTEGER_LIMIT else {_INTEGER_TAG: hex(value)}
+        if kind in _SCALAR_TYPES:
+            return value
+        if kind is list or kind is tuple:
+            items = [*value] if are_plain_scalars(value) else [*map(self.pack, value)]
+            return {TUPLE_TAG: items} if kind is tuple else items
+        if kind is dict and (self.may_be_packed or _RESERVED_KEYS.isdisjoint(value)):
+            return self._pack_dict(value)
+        if kind is set or kind is frozenset:
+            return {f"vicinal:{kind.__name__}": [*map(self.pack, sort_members(value))]}
+        if isinstance(value, np.generic) and has_portable_type(value):
+            return self.pack(value.item())
+        if stays_array(value) and not (kind is np.ndarray and value.nbytes <= self.inline_bytes):
+            return value
+        return self._pack_object(value)
+
+    def pack_key(self, key: Any) -> Any:
+        """Do as ``pack``, but with a list for a tuple, since no key is a list."""
+        return [*map(self.pack_key, key)] if type(key) is tuple else self.pack(key)
+
+    def _pack_dict(self, table: dict[Any, Any]) -> Any:
+        if self.leaves_unsupported and isinstance(table.get(ARRAY_KEY), str | os.PathLike):
+            return {**table}  # it names an array's file
+        items = [*map(self.pack, table.values())]
+        if all(type(key) is str for key in table):
+            return dict(zip(table, items, strict=True))
+        names = name_keys(table)
+        pairs = [[name, self.pack_key(key)] for name, key in zip(names, table, strict=True)]
+        return {**dict(zip(names, items, strict=True)), KEYS_TAG: pairs}
+
+    def _pack_object(self, value: Any) -> Any:
+        if self.door == "input" and not find_name(type(value)):
+            name_own_classes([type(value)])  # no agent has defined it, wherever it is
+        try:
+            return encode_parts(value, self.door, self._pack_parts)
+        except UnsupportedValue:
+            if self.leaves_unsupported:
+                return value
+            raise
+
+    def _pack_parts(self, name: str | None, *parts: Any) -> Any:
+        if name is None:
+            return self.pack(parts[0])
+        is_shown_otherwise = name in KNOWN_TYPES and KNOWN_TYPES[name].show is not None
+        inline_bytes = max(self.inline_bytes, _MAX_INLINE_BYTES if is_shown_otherwise else -1)
+        return {OBJECT_TAG: [name, *map(_InputPacker(self.door, inline_bytes=inline_bytes).pack, parts)]}
+
+
+_RESULT_PACKER = _InputPacker("result", inline_bytes=math.inf)
+
+
+def are_plain_scalars(items: Any) -> bool:
+    """Return True if a quick test shows that the items are all finite numbers, or all text."""
+    kinds = set(map(type, items))
+    try:
+        return math.isfinite(sum(map(abs, items))) if kinds <= {float, int, bool} else kinds == {str}
+    except OverflowError:
+        return False
+
+
+BUILDERS: dict[str, Callable[[Any], Any]] = {
+    TUPLE_TAG: tuple,
+    _INFINITY_TAG: float,
+    _INTEGER_TAG: lambda digits: int(digits, 16),
+    _GRAPH_TAG: build_graph,
+    OBJECT_TAG: lambda parts: rebuild(*parts),
+    **SET_TYPES,
+}
+_RESERVED_KEYS = frozenset({*BUILDERS, KEYS_TAG, "vicinal:none"})  # the last is None on a command line
+
+
+def find_tag(table: Mapping[str, Any]) -> str | None:
+    """Return the tag of a packed value that is no dict, and None for a dict."""
+    first = next(iter(table), None)
+    # Version 0.11 stored the overrides of a tuple's entries beside its tag.
+    return first if first in BUILDERS else TUPLE_TAG if TUPLE_TAG in table else None
+
+
+def open_tuple(value: Any) -> Any:
+    """Return the list or dict inside a packed tuple, collection or instance, and any other value as it is."""
+    match value:
+        case {"vicinal:object": [str(name), list() | dict() as content, *_]} if _has_entries(name):
+            return open_tuple(content)
+        case {"vicinal:tuple": items}:
+            return items
+    return value
+
+
+def _has_entries(name: str) -> bool:
+    """Return whether the content of a class or a known type consists of the value's own entries."""
+    return name not in KNOWN_TYPES or (name.startswith("collections.") and not KNOWN_TYPES[name].show)
+
+
+def list_entries(value: Any) -> Any:
+    """Do as ``open_tuple``, and also return a packed range, Series or array of text as a list."""
+    match value:
+        case {"vicinal:object": [str(name), *_]} if name in KNOWN_TYPES and KNOWN_TYPES[name].show:
+            return pack_input(show_plain(unpack_input(value)))
+    return open_tuple(value)
+
+
+def list_packed_names(packed: object) -> Iterator[str]:
+    """Yield the name of each class and known type in packed inputs."""
+    if isinstance(packed, Mapping):
+        if OBJECT_TAG in packed:
+            yield packed[OBJECT_TAG][0]
+        packed = list(packed.values())
+    if isinstance(packed, list | tuple) and not are_plain_scalars(packed):
+        for part in packed:
+            yield from list_packed_names(part)
+
+
+def strip_tags(value: Any) -> Any:
+    """Return packed data for display, as plain lists and dicts."""
+    if isinstance(value, list):
+        return [*map(strip_tags, value)]
+    if not isinstance(value, dict):
+        return value
+    tag = find_tag(value)
+    if tag is None:
+        return {
+            name: strip_tags(item) for name, item in value.items() if not str(name).startswith("vicinal:")
+        }
+    if tag == _INFINITY_TAG:
+        return unpack_input(value)
+    if tag == OBJECT_TAG:
+        return _show_object(value)
+    return str(unpack_input(value)) if tag == _GRAPH_TAG else strip_tags(value[tag])
+
+
+def _show_object(packed: dict[str, Any]) -> Any:
+    name, content, *details = packed[OBJECT_TAG]
+    if name not in KNOWN_TYPES:
+        equals_content = details and type(details[0]) is str  # as a NamedTuple or an IntEnum does
+        return strip_tags(content if equals_content else [name, content])
+    if KNOWN_TYPES[name].show is None or isinstance(content, str):
+        return strip_tags(content)
+    try:
+        value = unpack_input(packed)
+    except UnreadableInstance:  # its arrays are in files, or its package is missing
+        return name
+    return str(value) if name.startswith("networkx.") else strip_tags(pack_input(show_plain(value)))
+
+
+def add_key(table: dict[str, Any], name: str) -> None:
+    """Let a new name in a packed dict stand for the number or tuple that it spells, if no key is text."""
+    pairs = table.get(KEYS_TAG)
+    if pairs and name not in table and not any(isinstance(key, str) for _, key in pairs):
+        with contextlib.suppress(ValueError, TypeError, SyntaxError):  # it spells none, and stays text
+            if isinstance(key := ast.literal_eval(name), int | float | tuple):
+                pairs.append([name, _InputPacker().pack_key(key)])
+
+
+def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
+    """Undo ``pack_input``, in a copy. With ``with_arrays``, also do the work of ``load_arrays``."""
+    if isinstance(value, list | tuple):
+        if _SCALAR_TYPES.issuperset(map(type, value)):
+            return [*value]
+        return [unpack_input(item, with_arrays=with_arrays) for item in value]
+    if type(value) is not dict:
+        return value
+    if with_arrays and is_reference(value):
+        return load_arrays(value)
+    if tag := find_tag(value):
+        return BUILDERS[tag](unpack_input(value[tag], with_arrays=with_arrays or tag == OBJECT_TAG))
+    entries = dict(value)
+    keys = entries.pop(KEYS_TAG, ())
+    if not _SCALAR_TYPES.issuperset(map(type, entries.values())):
+        entries = {name: unpack_input(item, with_arrays=with_arrays) for name, item in entries.items()}
+    keyed = {key if type(key) is int else _unpack_key(key): entries.pop(name) for name, key in keys}
+    return keyed | entries
+
+
+def split_result(value: Any, subject: str) -> tuple[Any, Any]:
+    """Do as ``split_types``, but raise a ``ValueError`` that starts with ``subject``, also past a limit."""
+    if problem := describe_excess(value):
+        raise ValueError(f"{subject} {problem}")
+    try:
+        return split_types(value)
+    except RecursionError:
+        raise ValueError(f"{subject} {TOO_DEEP}") from None
+    except TypeError as error:
+        raise ValueError(f"{subject}: {error}") from None
+
+
+def require_reportable(types: Any, subject: str) -> None:
+    """Raise ``ValueError`` unless a report can hold these types. A ``Simulation`` needs no report."""
+    if problem := describe_excess(types):
+        raise ValueError(f"{subject} {problem}")
+
+
+def split_types(value: Any, *, is_state: bool = False) -> tuple[Any, Any]:
+    """Return a result as plain data, and its types: [kind, details], or None if JSON loses nothing.
+
+    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf".
+
+    Args:
+        is_state: whether it may hold NaN, and its arrays become lists, so that the types describe them.
+    Raises:
+        TypeError: naming a part that cannot travel, and its place.
+    """
+    try:
+        return _split(value, is_state)
+    except UnsupportedValue as error:
+        raise TypeError(str(locate_refusal(error, value))) from None
+
+
+def _split(value: Any, is_state: bool) -> tuple[Any, Any]:
+    kind: Any = type(value)
+    if kind is float:
+        is_text = math.isinf(value) or (is_state and math.isnan(value))
+        return (str(value), ["infinity", None]) if is_text else (value, None)
+    if kind in _SCALAR_TYPES:
+        is_huge = kind is int and value.bit_length() > _MAX_FLOAT_BITS
+        return (hex(value), ["integer", None]) if is_huge else (value, None)
+    if kind is dict:
+        return _split_dict(value, is_state)
+    if kind in (list, tuple, set, frozenset):
+        parts = [_split(x, is_state) for x in (value if kind in (list, tuple) else sort_members(value))]
+        details = [types for _, types in parts] if any(types for _, types in parts) else None
+        return [x for x, _ in parts], [kind.__name__, details] if details or kind is not list else None
+    if isinstance(value, np.generic) and has_portable_type(value):
+        return _split(value.item(), is_state)
+    if stays_array(value):
+        return _split_array(value, is_state) if kind is np.ndarray else (value, None)
+    if (name := name_known_type(kind)) is not None and KNOWN_TYPES[name].show is not None:
+        if problem := describe_excess(value):
+            raise UnsupportedValue(value, f"it {problem}")
+        packed = _RESULT_PACKER.pack(value)
+        plain, types = _split(show_plain(value), is_state)
+        return plain, ["packed", [packed, holds_infinity(types)]]
+    return encode_parts(value, "result", partial(_split_parts, is_state))
+
+
+def _split_parts(is_state: bool, name: str | None, content: Any, *details: Any) -> tuple[Any, Any]:
+    plain, types = _split(content, is_state)
+    if name is None:
+        return plain, types
+    return plain, ["instance", [name, types, *map(_RESULT_PACKER.pack, details)]]
+
+
+def _split_array(array: Any, is_state: bool) -> tuple[Any, Any]:
+    layout = [array.dtype.str, [*array.shape]]
+    if array.dtype.kind == "f" and not np.isfinite(array).all() and (is_state or np.isinf(array).any()):
+        return _split(array.tolist(), is_state)[0], ["infinite array", layout]
+    return (array.tolist(), ["array", layout]) if is_state else (array, None)
+
+
+def _split_dict(table: dict[Any, Any], is_state: bool) -> tuple[Any, Any]:
+    plain, details = {}, []
+    for name, (key, item) in zip(name_keys(table), table.items(), strict=True):
+        plain[name], types = _split(item, is_state)
+        details.append([name, key if type(key) is str else _RESULT_PACKER.pack_key(key), types])
+    loses_nothing = all(name == key and types is None for name, key, types in details)
+    return plain, None if loses_nothing else ["dict", details]
+
+
+def holds_infinity(types: Any) -> bool:
+    """Return whether the result with these types holds infinity."""
+    kind, details = types or (None, ())
+    if kind in ("instance", "object"):
+        return holds_infinity(types[1][1])
+    if kind == "packed":
+        return bool(types[1][1])
+    if kind == "dict":
+        return any(holds_infinity(inner) for _, _, inner in details if inner)
+    if kind in ("list", "tuple", "set", "frozenset"):
+        return any(map(holds_infinity, details or ()))
+    return kind in ("infinity", "infinite array")
+
+
+def restore_types(plain: Any, types: Any) -> Any:
+    """Undo ``split_types``."""
+    if types is None:
+        return plain
+    kind, details = types
+    if kind in ("infinity", "integer"):
+        return float(plain) if kind == "infinity" else int(plain, 16)
+    if kind in ("array", "infinite array"):
+        dtype, shape = details
+        return np.array(plain, dtype).reshape(shape)
+    try:
+        if kind == "packed":
+            return unpack_input(details[0])
+        if kind == "instance":
+            name, inner, *packed = details
+            return rebuild(name, restore_types(plain, inner), *map(unpack_input, packed))
+        if kind == "object":  # up to version 0.21
+            name, inner, model = details
+            content = restore_types(plain, inner)
+            return rebuild(name, {**content, MODEL_KEY: key_from_json(model)} if model else content)
+        if kind == "dict":
+            return {_unpack_key(key): restore_types(plain[name], inner) for name, key, inner in details}
+    except UnreadableInstance:  # a stored run opens also if its classes are gone or have changed
+        return plain
+    items = list(plain if details is None else map(restore_types, plain, details))
+    if kind in ("set", "frozenset"):
+        with contextlib.suppress(TypeError):  # members that have become dicts stay in a list
+            return set(items) if kind == "set" else frozenset(items)
+    return tuple(items) if kind == "tuple" else items
