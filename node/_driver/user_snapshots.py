@@ -10,7 +10,6 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.broker._arrays import pack_float64, pack_typed
 from vicinal.node._driver.store import ENTRY_LIMIT
-from vicinal.node.protocol._rules.wire_types import find_changed_part
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
@@ -19,6 +18,7 @@ RESUMED_ADVICE = (
     "the agent had resumed from a snapshot, which comes back like a message, and so with a plain value "
     "for a subclass, or in a mechanism a tuple for a list; convert such values when you resume"
 )
+_UNCHANGED_TYPES = frozenset({float, int, str, bytes, bool, type(None), np.ndarray})
 
 
 class SnapshotCheck:
@@ -47,7 +47,7 @@ class SnapshotCheck:
                 "use floats, 64-bit integers, text, bytes, arrays, tuples, and dicts with text keys",
             )
             return None
-        if "changed" not in self.notices and (part := find_changed_part(snapshot)) is not None:
+        if "changed" not in self.notices and (part := _find_changed_part(snapshot)) is not None:
             _, resumed = self._pack_and_read_back(part)
             old = type(part).__name__
             new = type(resumed).__name__
@@ -69,3 +69,22 @@ def make_arrays_writable(decoded: Any) -> Any:
     if type(decoded) is dict:
         return dict(zip(decoded, map(make_arrays_writable, decoded.values()), strict=True))
     return decoded.copy() if type(decoded) is np.ndarray else decoded
+
+
+def _find_changed_part(snapshot: object) -> object:
+    """Return the outermost part of a snapshot that comes back with another type, or None if there is none.
+
+    NumPy's scalars do not count, because sound programs save them.
+    """
+    parts: Any = snapshot if type(snapshot) is tuple else [snapshot]
+    while not _UNCHANGED_TYPES.issuperset(map(type, parts)):
+        inner_parts: list[Any] = []
+        for part in parts:
+            if type(part) is tuple:
+                inner_parts += part
+            elif type(part) is dict:
+                inner_parts += (*part, *part.values())
+            elif type(part) not in _UNCHANGED_TYPES and not isinstance(part, np.generic):
+                return part
+        parts = inner_parts
+    return None

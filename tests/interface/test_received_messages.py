@@ -9,7 +9,6 @@ from vicinal.node.protocol import Say
 
 STAR = [("hub", "a"), ("hub", "b"), ("hub", "c")]
 INPUTS = dict.fromkeys(["a", "b", "c", "hub"], 0.0)
-INEXACT = {"synchrony.exact": False}  # lockstep then copies the messages, and does not decode them
 
 
 def take_one(agent, direct):
@@ -41,9 +40,7 @@ class TakeOne(DirectMechanism[float]):
 @pytest.mark.parametrize("direct", [False, True], ids=["broadcast", "direct"])
 def test_each_listener_of_a_protocol_function_edits_its_own_copy(mode, direct, tmp_path):
     options = {"private": INPUTS, "rules": {"direct": direct}, mode: True}
-    result = vicinal.run(
-        STAR, take_one_as_function, overrides=INEXACT, out=tmp_path / "run", plot=False, **options
-    )
+    result = vicinal.run(STAR, take_one_as_function, out=tmp_path / "run", plot=False, **options)
     assert result.numbers["values"] == {"a": 9.0, "b": 9.0, "c": 9.0, "hub": 10.0}
 
 
@@ -60,7 +57,7 @@ def take_one_of_each(config):
 
 def test_the_parts_of_a_message_are_copied_too(tmp_path):
     options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
-    result = vicinal.run(STAR, take_one_of_each, overrides=INEXACT, **options)
+    result = vicinal.run(STAR, take_one_of_each, **options)
     assert result.numbers["values"] == {agent: [9.0] * 4 for agent in INPUTS}
 
 
@@ -79,7 +76,7 @@ def read_bids(config):
 
 def test_a_message_may_be_a_dict_that_cannot_be_changed(tmp_path):
     options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
-    assert vicinal.run(STAR, read_bids, overrides=INEXACT, **options).numbers["values"]["hub"] == 9.0
+    assert vicinal.run(STAR, read_bids, **options).numbers["values"]["hub"] == 9.0
 
 
 def test_each_listener_of_a_one_class_mechanism_edits_its_own_copy(tmp_path):

@@ -26,7 +26,7 @@ _PROCESS_OPTIONS = ("broker", "ca", "cert", "key")
 _MAX_SHOWN_CHARS = 200
 _CAUSES = (
     "Common causes are the order of a set, state in a module, an unseeded generator, the clock, a file with "
-    "a relative path, and rounding without synchrony.exact = true."
+    "a relative path, and rounding with synchrony.exact = false."
 )
 
 

@@ -5,18 +5,15 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
 
-from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
-from vicinal.broker._body_size import LARGE_ARRAY_BYTES, measure_body
 from vicinal.node._values.packing import measure_tags
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message
 from vicinal.node.protocol._rules.stopping import is_settling
 from vicinal.node.protocol._rules.wire_format import runs_user_function, wire_format_of
-from vicinal.node.protocol._rules.wire_types import ATOMIC_TYPES, find_changed_part, is_flat
 from vicinal.node.protocol._rules.world import find_world, remove_world
-from vicinal.node.protocol._stepping.validation import as_decoded_by_receiver, format_body
+from vicinal.node.protocol._stepping.validation import format_body
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
@@ -24,24 +21,22 @@ if TYPE_CHECKING:
 
 # No header is longer than this, apart from its prefix and its kind.
 _MAX_COUNTER_BYTES = 32
+_SCALAR_TYPES = frozenset({float, int, str, bytes, bool, type(None)})
 
 type DirectMessages = dict["AgentId", "Mapping[AgentId, Any]"]  # sender -> receiver -> message
 
 
 class LockstepWire:
-    """What a network would do to a run's messages. It encodes and counts each of them.
+    """What a network would do to a run's messages. It encodes, checks, counts and decodes each of them.
 
     Args:
         configs: agent -> its configuration.
-        exact: whether receivers get the decoded messages, and the run fails where a network would. Otherwise
-            they get the senders' objects, and ``list_notices`` says how a network would differ.
     Attributes:
         logs: agent -> what it has sent.
         mutable_payloads: sender -> its encoded broadcast of this round, if each receiver needs its own copy.
     """
 
-    def __init__(self, configs: Mapping[AgentId, AgentConfig], *, exact: bool) -> None:
-        self.exact = exact
+    def __init__(self, configs: Mapping[AgentId, AgentConfig]) -> None:
         self.logs = {i: SendLog(configs[i]) for i in sorted(configs)}
         self.mutable_payloads: dict[AgentId, bytes] = {}
         first = next(iter(configs.values()))
@@ -49,7 +44,6 @@ class LockstepWire:
         # A protocol function's messages are copied when it sends them, and again for each listener. One
         # decoding therefore serves all listeners.
         self._copies_messages = runs_user_function(first)
-        self._decodes_for_each = exact and not self._copies_messages
         self._listener_counts = {i: len(remove_world(config).heard_by) for i, config in configs.items()}
         self._world = find_world(first.rules)
         self._prefixes = {
@@ -58,16 +52,12 @@ class LockstepWire:
         self._longest_prefix = max(len(prefix.head) for prefix in self._prefixes.values())
         # Sender -> body and its size. Flooding repeats one object for many rounds, which is encoded once.
         self._latest_broadcasts: dict[AgentId, tuple[object, int]] = {}
-        self._has_large_bodies = False
         # The length of a float64 vector -> its encoded size. Further copies of that length need no encoding.
         self._vector_sizes: dict[int, int] = {}
-        self._type_notice: str | None = None
-        self._refusal_notice: str | None = None
 
-    def list_notices(self) -> list[str]:
-        """Return one notice for each way in which messages were lost, or would differ on a network."""
-        stray_notice = find_first_stray_message(log.stray_message for log in self.logs.values())
-        return list(filter(None, (stray_notice, self._type_notice, self._refusal_notice)))
+    def find_stray_message(self) -> str | None:
+        """Return the notice for the first message that nobody has received, if there is one."""
+        return find_first_stray_message(log.stray_message for log in self.logs.values())
 
     def transmit(
         self, round_: int, kind: str, says: Mapping[AgentId, Say]
@@ -90,14 +80,14 @@ class LockstepWire:
                 previous_body, body_size = self._latest_broadcasts.get(i, (None, 0))
                 if body is not previous_body:
                     payload, body_size, body = self._transmit_body(i, round_, kind, body)
-                    is_reusable = not self.exact or is_flat(body)
+                    is_reusable = _is_flat(body)
                     self._latest_broadcasts[i] = body if is_reusable else None, body_size
-                    if self._decodes_for_each and not is_reusable and type(body) not in ATOMIC_TYPES:
+                    if not (self._copies_messages or is_reusable or type(body) is ndarray):  # read-only
                         self.mutable_payloads[i] = payload
                 messages = self._listener_counts[i]
                 size = messages * (body_size - measure_tags(body) if type(body) is tuple else body_size)
                 # The rule of ``all_settled`` nests a body one level deeper.
-                if body_size > safe_size or (has_rule and self.exact and not is_flat(body)):
+                if body_size > safe_size or (has_rule and not _is_flat(body)):
                     self._check_whole(i, round_, say, None)
             bodies[i] = (body, say.body[1]) if has_rule else body
             log = self.logs[i]
@@ -131,29 +121,19 @@ class LockstepWire:
         return arriving, size
 
     def _transmit_body(self, sender: AgentId, round_: int, kind: str, body: Any) -> tuple[bytes, int, Any]:
-        """Return a body's encoding if ``exact`` needs it, its encoded size, and what its receivers get."""
+        """Return a body's encoding if it is mutable, its encoded size, and what its receivers get."""
         is_vector = type(body) is ndarray and body.ndim == 1 and body.dtype is FLOAT64
         if is_vector and len(body) in self._vector_sizes and codec.is_finite_array(body):
             body.setflags(False)  # this copy now equals what decoding would give
             return b"", self._vector_sizes[len(body)], body
-        payload = b""
         try:
-            if self._has_large_bodies:
-                size = measure_body(body, self._format)
-            else:
-                payload = codec.encode_body(body, self._format)
-                size = len(payload)
+            payload = codec.encode_body(body, self._format)
         except (TypeError, ValueError) as error:
-            self._refuse(sender, round_, kind, body, error)
-            return b"", 0, body
+            _explain_refusal(error, sender, round_, kind, body)
+            raise
         if is_vector and self._copies_messages:
-            self._vector_sizes[len(body)] = size
-        if self.exact:
-            return payload, size, body if is_flat(body) else _decode(payload)
-        self._has_large_bodies = size >= LARGE_ARRAY_BYTES
-        if type(body) not in ATOMIC_TYPES and self._type_notice is None:
-            self._look_for_changed_type(sender, round_, body)
-        return payload, size, body
+            self._vector_sizes[len(body)] = len(payload)
+        return payload, len(payload), body if _is_flat(body) else _decode(payload)
 
     def _check_whole(self, sender: AgentId, round_: int, say: Say, direct_message: object) -> None:
         """Check the limits of a whole message, in which a broadcast and a direct message travel together."""
@@ -161,33 +141,19 @@ class LockstepWire:
             codec.encode(self._prefixes[sender], 0, round_, say.kind, say.body, direct_message)
         except (TypeError, ValueError) as error:
             body = say.body if direct_message is None else direct_message
-            self._refuse(sender, round_, say.kind, body, error)
-
-    def _refuse(self, sender: AgentId, round_: int, kind: str, body: object, reason: Exception) -> None:
-        """Handle a message that the codec refuses. Without ``exact``, lockstep lets some of them pass."""
-        try:
-            if self.exact:
-                raise reason
-            as_decoded_by_receiver(body, self._format)
-        except (TypeError, ValueError) as error:
-            error.args = (f"{error}; the message is {format_body(body)}",)
-            error.add_note(format_round(sender, round_, kind))
+            _explain_refusal(error, sender, round_, say.kind, body)
             raise
-        self._refusal_notice = self._refusal_notice or (
-            f"in round {round_}, agent {sender} sent a message that every mode but lockstep refuses: "
-            f"{reason}. With synchrony.exact = true, lockstep refuses it too"
-        )
 
-    def _look_for_changed_type(self, sender: AgentId, round_: int, body: object) -> None:
-        part = find_changed_part(body)
-        if part is not None:
-            arriving = type(_decode(codec.encode_body(part, self._format))).__name__
-            self._type_notice = Notice(
-                "changed-types",
-                f"in round {round_}, agent {sender} sent a value of type {type(part).__name__}, which "
-                f"arrives as {arriving} in every mode but lockstep; send {arriving} instead, or set "
-                "synchrony.exact = true",
-            )
+
+def _explain_refusal(error: Exception, sender: AgentId, round_: int, kind: str, body: object) -> None:
+    error.args = (f"{error}; the message is {format_body(body)}",)
+    error.add_note(format_round(sender, round_, kind))
+
+
+def _is_flat(body: Any) -> bool:
+    """Return whether a body is a built-in scalar or a tuple of those. It equals its decoding for good."""
+    kind = type(body)
+    return kind in _SCALAR_TYPES or (kind is tuple and _SCALAR_TYPES.issuperset(map(type, body)))
 
 
 def _decode(payload: bytes) -> Any:

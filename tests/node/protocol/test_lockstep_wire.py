@@ -20,9 +20,9 @@ STAR = {"a": (HUB,), "b": (HUB,), HUB: ("a", "b")}
 CONFIGS = {i: AgentConfig(i, "run", neighbours, neighbours, {}, {}) for i, neighbours in STAR.items()}
 
 
-def send_from_hub(*says, exact=False, **validators):
+def send_from_hub(*says, **validators):
     """Return the wire and what each agent has heard. The validators are those of agent a."""
-    wire = LockstepWire(CONFIGS, exact=exact)
+    wire = LockstepWire(CONFIGS)
     protocols = {
         HUB: script(*says),
         "a": script(*(Say(kind=say.kind, **validators) for say in says)),
@@ -43,30 +43,22 @@ def test_a_broadcast_counts_once_per_listener_and_a_lost_or_empty_message_not_at
     ]
 
 
-def test_exact_lockstep_gives_each_receiver_its_own_decoded_copy():
-    _, heard = send_from_hub(Say({"x": [1]}, to={"a": [2]}), Say(1.5), exact=True)
+def test_lockstep_gives_each_receiver_its_own_decoded_copy():
+    _, heard = send_from_hub(Say({"x": [1]}, to={"a": [2]}), Say(1.5))
     assert [each.messages[HUB] for each in heard["a"]] == [{"x": (1,)}, 1.5]
     assert heard["a"][0].messages[HUB] is not heard["b"][0].messages[HUB]
     assert heard["a"][0].direct == {HUB: (2,)}
 
 
-def test_exact_lockstep_sees_a_change_in_a_message_that_is_sent_again():
-    wire = LockstepWire(CONFIGS, exact=True)
+def test_lockstep_sees_a_change_in_a_message_that_is_sent_again():
+    wire = LockstepWire(CONFIGS)
     bodies, _ = wire.transmit(0, "", {HUB: Say({})})
     bodies[HUB]["x"] = np.nan
     with pytest.raises(ValueError, match="round 1"):
         wire.transmit(1, "", {HUB: Say(bodies[HUB])})
 
 
-@pytest.mark.parametrize(("inner", "notices"), [([1.0], 1), ((np.float64(1.0),), 0)])
-def test_plain_lockstep_delivers_the_object_itself_and_notices_a_part_that_would_change(inner, notices):
-    body = (1, {"x": inner})
-    wire, heard = send_from_hub(Say(body))
-    assert heard["a"][0].messages[HUB] is body
-    assert len(wire.list_notices()) == notices
-
-
-def test_plain_lockstep_refuses_a_number_that_is_not_finite_and_shows_the_message():
+def test_lockstep_refuses_a_number_that_is_not_finite_and_shows_the_message():
     with pytest.raises(ValueError, match=r"\(7, nan\)"):
         send_from_hub(Say(), Say((7, np.nan)))
 
@@ -76,15 +68,15 @@ def test_a_message_may_fill_the_size_limit_with_its_header_and_no_more(direct):
     kind = "k" * 64
     sample = codec.encode(codec.Prefix("run", HUB, 0), 0, 0, kind, bytes(100_000), direct)
     room = codec.SIZE_LIMIT - len(sample) + 100_000
-    for excess in (0, 1):
-        wire = LockstepWire(CONFIGS, exact=False)
-        wire.transmit(0, kind, {HUB: Say(bytes(room + excess), to={"a": direct}, kind=kind)})
-        assert len(wire.list_notices()) == excess
+    wire = LockstepWire(CONFIGS)
+    wire.transmit(0, kind, {HUB: Say(bytes(room), to={"a": direct}, kind=kind)})
+    with pytest.raises(ValueError, match="bytes"):
+        wire.transmit(0, kind, {HUB: Say(bytes(room + 1), to={"a": direct}, kind=kind)})
 
 
-def test_exact_lockstep_applies_the_size_limit_to_each_direct_message_alone():
+def test_lockstep_applies_the_size_limit_to_each_direct_message_alone():
     half = bytes(codec.SIZE_LIMIT // 2)
-    _, heard = send_from_hub(Say(to={"a": half, "b": half}), exact=True)
+    _, heard = send_from_hub(Say(to={"a": half, "b": half}))
     assert heard["b"][0].direct == {HUB: half}
 
 

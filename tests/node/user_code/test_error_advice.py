@@ -68,7 +68,7 @@ def test_a_wrong_attribute_of_an_async_message_lists_the_right_ones():
         Simulation(PATH, agent).run()
 
 
-@pytest.mark.parametrize("mode", [{}, {"overrides": "synchrony.exact=false"}, {"virtual": True}])
+@pytest.mark.parametrize("mode", [{}, {"virtual": True}])
 def test_a_message_that_cannot_be_sent_is_located(mode):
     def protocol(config):
         yield Say(object() if config.agent == 1 else 0)

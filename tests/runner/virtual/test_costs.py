@@ -59,7 +59,6 @@ def send_various(config):
     "mode",
     [
         {"lockstep": True},
-        {"lockstep": True, "overrides": {"synchrony.exact": False}},
         {"virtual": True},
         {"virtual": True, "overrides": {"faults.loss": 0.3, "faults.duplicate": 0.3}},
         pytest.param({"hosts": 2}, marks=pytest.mark.processes),

@@ -83,7 +83,7 @@ class RecordedRun:
         if self.mode == "workers":
             version = str(read_meta(self.directory).get("versions", {}).get("vicinal"))
             return not version.startswith(_VERSIONS_WITH_THREADED_WORKERS)
-        return bool(self.loaded.spec.synchrony.exact) or self.mode not in ("lockstep", "virtual")
+        return self.loaded._is_exact(self.rules) or self.mode not in ("lockstep", "virtual")
 
     @property
     def results(self) -> dict[str, dict[str, Any]]:

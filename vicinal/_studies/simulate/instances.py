@@ -151,7 +151,7 @@ class SimulationInstance:
         in_neighbours = {i: config.hears for i, config in self.parts.items()}
         # The runs that are compared with this one get decoded messages.
         is_user_protocol = any(config._is_user_protocol for config in self.parts.values())
-        wire = LockstepWire(self.parts, exact=True) if is_user_protocol else None
+        wire = LockstepWire(self.parts) if is_user_protocol else None
         wire_format = wire_format_of(next(iter(self.parts.values())))
         stranded = None
         try:

@@ -5,9 +5,8 @@ give, because a wrong tax can leave every guarantee intact. The relative toleran
 ``stopping.tolerance``, and for asynchronous trading its square root. The check ``reported-results`` is listed
 only after a mismatch.
 
-``replay`` compares bundled mechanisms bit for bit, and the user's code to a relative 1e-9. It delivers
-decoded messages unless the run was in lockstep, and uses one BLAS thread if the run was in processes. With
-``synchrony.exact`` it does both. ``stored-result`` runs only if no other check fails.
+``replay`` compares bundled mechanisms bit for bit, and the user's code to a relative 1e-9. It uses as many
+BLAS threads as the run had. ``stored-result`` runs only if no other check fails.
 
 A check that needs the result of an agent that died before it reported is "not checked". It still fails if no
 missing result could mend it.
