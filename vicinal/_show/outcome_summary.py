@@ -9,7 +9,7 @@ from vicinal._results.judge.returned_arrays import summarise_returned_arrays
 from vicinal._results.judge.units import Units
 from vicinal._show.declared_tables import list_table_names
 from vicinal._show.outcome_text import estimate_rounding_error, get_outcome_table
-from vicinal.interface._default_evaluation import flatten_numbers
+from vicinal.interface._run_data.json_values import flatten_numbers
 from vicinal.interface.legend import Legend
 from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
 

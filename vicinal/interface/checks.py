@@ -15,6 +15,7 @@ TAXES = "taxes"
 RATIONALITY = "individual-rationality"
 CONTRACTION = "contraction"
 REPORTED_RESULTS_CHECK = "reported-results"
+REPLAY_CHECK = "replay"
 
 
 @dataclass(frozen=True, slots=True)

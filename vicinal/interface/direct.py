@@ -50,7 +50,8 @@ class MisreportDeviations(DeviationModel):
     @staticmethod
     def _compute_payoff(game: Game, agent: AgentId, strategy: Strategy, round_: int) -> float:
         """Return an agent's true payoff if it misreports while all other agents report truthfully."""
-        from vicinal.interface._default_evaluation import flatten_numbers, simulate_game
+        from vicinal.interface._agents.simulation import simulate_game
+        from vicinal.interface._run_data.json_values import flatten_numbers
 
         result = simulate_game(
             game, lambda config: run_agent(config, None, strategy if config.agent == agent else None)

@@ -20,8 +20,7 @@ from vicinal._results.judge.verdict_summary import (
     summarise_verdict,
 )
 from vicinal.errors import RunFailed, UserError
-from vicinal.interface._claim_checks import CLAIM_CHECKS
-from vicinal.interface._default_evaluation import NO_OPTIMUM
+from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
 from vicinal.interface._run_data.component import Component
 from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.interface.outcome import Column, OutcomeSpec

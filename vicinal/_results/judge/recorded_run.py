@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._results.judge.claim_checks import list_mechanism_checks
 from vicinal._results.judge.components import MembershipLog
+from vicinal._results.judge.replay import check_replay
 from vicinal._results.judge.result import evaluate_reports
 from vicinal._results.judge.run_statistics import RunReports
 from vicinal._results.judge.tolerance_costs import clear_counts_to_tolerance
@@ -23,6 +25,9 @@ if TYPE_CHECKING:
 
     from vicinal._results.judge.result import Result
     from vicinal.interface._run_data.record import Record
+    from vicinal.interface.checks import Check
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.interface.outcome import OutcomeSpec
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 # These versions gave the agents on a Dask worker as many threads as the worker had.
@@ -95,6 +100,14 @@ class RecordedRun:
         checks.
         """
         return self._evaluate(self.loaded, thorough=True)
+
+    def _repeat_checks(self, mechanism: Mechanism) -> list[Check]:
+        """Judge the run again, and return the checks of the mechanism's claims and its own checks."""
+        return list_mechanism_checks(mechanism, self.judged())
+
+    def _check_replay(self, outcome: OutcomeSpec) -> Check:
+        """Run the protocol again, and check that it gives the stored outcome."""
+        return check_replay(outcome, self)
 
     def _judge_whole_network(self, seconds: float = 0.0) -> Result:
         """Evaluate the agents' final reports as the run itself did, which took ``seconds``."""

@@ -11,6 +11,7 @@ from vicinal._base.annotations import keep_hints_readable
 from vicinal._base.spelling import format_count
 from vicinal._functions.result_keys import EXPECTED_CHECK
 from vicinal._results.judge.attribute_hints import explain_attribute, explain_unsolved
+from vicinal._results.judge.claim_checks import list_mechanism_checks, measure_claims
 from vicinal._results.judge.components import require_common_value
 from vicinal._results.judge.final_strategies import has_strategies, list_strategy_names, read_strategies
 from vicinal._results.judge.node_keys import (
@@ -28,7 +29,11 @@ from vicinal._results.judge.reported_outcomes import (
     check_misreported_outcome,
     compare_reported_outcomes,
 )
-from vicinal._results.judge.result_defaults import fill_report_defaults, require_outcome_fields
+from vicinal._results.judge.result_defaults import (
+    collect_outcome_columns,
+    fill_report_defaults,
+    require_outcome_fields,
+)
 from vicinal._results.judge.result_help import ResultDocstring
 from vicinal._results.judge.returned_arrays import ReturnedValues, index_numbers, summarise_returned_arrays
 from vicinal._results.judge.run_statistics import RunReports, RunStatistics, compute_run_statistics
@@ -54,7 +59,6 @@ from vicinal._results.record.run_files.stored_arrays import explain_array_errors
 from vicinal._results.record.run_files.stored_notices import restore_cases
 from vicinal.errors import UserError
 from vicinal.interface import plugins
-from vicinal.interface._claim_checks import list_mechanism_checks, measure_claims
 from vicinal.interface._declarations.overrides import is_outdated
 from vicinal.interface._judging.coarse_answers import ACCURACY_CHECK, COARSE_ANSWERS_KEY, check_accuracy
 from vicinal.interface._judging.missing_results import list_unheard
@@ -791,8 +795,6 @@ def evaluate_with_mechanism(mechanism: Mechanism, run: FinishedRun) -> dict[str,
         numbers[UTILITY_SLOPES] = measure_utility_slopes(run.game.private, numbers["allocation"])
     if outcome is None:
         return numbers
-    from vicinal.interface._default_evaluation import collect_outcome_columns
-
     missing = [column for column in outcome.columns if column.key not in numbers]
     # The default ``quantities`` needs the names of the recorded measurements.
     if missing or type(mechanism).quantities is Mechanism.quantities:

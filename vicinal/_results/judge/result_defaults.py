@@ -1,19 +1,21 @@
 """Fill in the optional fields of agents' results, and check that no field of the outcome is missing."""
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
 from vicinal.errors import UserError
+from vicinal.interface._run_data.json_values import json_round_trip
 from vicinal.interface.plugins import names_async_agents
 from vicinal.topologies._graphs.connectivity import is_strongly_connected
 from vicinal.topologies._graphs.diameter import measure_diameter
 
 if TYPE_CHECKING:
     from vicinal._results.judge.components import Reports
-    from vicinal.interface.game import Results
+    from vicinal.interface.game import FinishedRun, Results
     from vicinal.interface.mechanism import Mechanism
+    from vicinal.interface.outcome import Column
 
 
 def fill_result_defaults(mechanism: Mechanism, results: Results, graph: nx.DiGraph, rounds: int) -> Results:
@@ -111,3 +113,17 @@ def _is_complete(mechanism: Mechanism, result: Mapping[str, object]) -> bool:
 def _measure_diameter(graph: nx.DiGraph) -> int:
     """Return the diameter, ignoring the edges' directions unless every agent can reach every other."""
     return measure_diameter(graph if is_strongly_connected(graph) else graph.to_undirected(as_view=True))
+
+
+def collect_outcome_columns(columns: Iterable[Column], run: FinishedRun) -> dict[str, Any]:
+    """Collect fields of the outcome, such as allocation and payment, from all agents' results.
+
+    The result maps column key -> agent -> value. A column that some result lacks is left out. The additional
+    key ``recorded_names`` lists the measurements recorded during the run.
+    """
+    numbers: dict[str, Any] = {
+        column.key: {agent: json_round_trip(result[column.name]) for agent, result in run.results.items()}
+        for column in columns
+        if all(column.name in result for result in run.results.values())
+    }
+    return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}

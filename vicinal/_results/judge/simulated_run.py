@@ -10,11 +10,11 @@ from typing import Any
 
 import networkx as nx
 
+from vicinal._results.judge.claim_checks import list_mechanism_checks
 from vicinal._results.judge.reported_outcomes import can_recompute_outcome
 from vicinal._results.judge.result import Result, evaluate_with_mechanism
 from vicinal._results.judge.result_defaults import fill_result_defaults
 from vicinal.interface import checks, plugins
-from vicinal.interface._claim_checks import list_mechanism_checks
 from vicinal.interface._run_data.component import Component
 from vicinal.interface.game import FinishedRun, Game
 from vicinal.node._user_code.source_files import is_bundled

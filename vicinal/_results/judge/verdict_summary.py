@@ -13,8 +13,7 @@ from vicinal._base.spelling import format_count
 from vicinal._functions.result_keys import EXPECTED_CHECK, describe_wrong_value
 from vicinal._results.judge.stored_verdict import UNCHECKED, read_stored_verdict
 from vicinal._results.record.run_files.stored_notices import restore_cases
-from vicinal.interface._claim_checks import CLAIM_CHECKS
-from vicinal.interface._default_evaluation import NO_OPTIMUM
+from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
 from vicinal.interface._judging.missing_results import is_about_unheard
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._measuring.evidence import GAPS_KEY, NOT_CHECKED, describe_gap

@@ -9,7 +9,7 @@ from vicinal._results.judge.returned_arrays import summarise_returned_arrays
 from vicinal._results.record.run_files.final_reports import read_final_reports
 from vicinal._show.page.frames import MAX_EXACT_INTEGER, MAX_SERIES
 from vicinal.errors import UserError
-from vicinal.interface._default_evaluation import flatten_numbers
+from vicinal.interface._run_data.json_values import flatten_numbers
 
 if TYPE_CHECKING:
     from pathlib import Path

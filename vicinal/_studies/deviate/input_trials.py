@@ -18,7 +18,6 @@ from vicinal._studies.deviate.declared_domain import DeclaredDomain
 from vicinal._studies.deviate.input_schema import InputSchema
 from vicinal._studies.deviate.interrupts import is_interrupt
 from vicinal.errors import RunFailed, UserError
-from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.interface._false_inputs.input_changes import (
     approach_rivals,
     collect_numbers,
@@ -30,6 +29,7 @@ from vicinal.interface._false_inputs.input_changes import (
 from vicinal.interface._false_inputs.input_domain import breaks_ranking, has_foreign_sign
 from vicinal.interface._false_inputs.input_reshaping import reshape_input
 from vicinal.interface._judging.unmet_assumptions import UNMET_ASSUMPTIONS
+from vicinal.interface._run_data.json_values import flatten_numbers
 from vicinal.interface.direct import DirectMechanism, MisreportDeviations, instantiate_mechanism
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid

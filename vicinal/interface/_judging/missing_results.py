@@ -13,11 +13,11 @@ from vicinal.interface.checks import unchecked
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
-    from vicinal._results.judge.result import Result
     from vicinal.interface._run_data.component import Component
+    from vicinal.interface._run_data.judged_run import JudgedRun
     from vicinal.interface.checks import Check
 
-    ListChecks = Callable[[Result], Iterator[Check]]
+type _ListChecks[Run] = Callable[[Run], Iterator[Check]]
 
 _NO_RESULT = " took part but reported no result"
 
@@ -48,9 +48,9 @@ def withhold_verdict(check: Check, unheard: Sequence[str], *, is_lower_bound: bo
     return check
 
 
-def needs_all_results(
+def needs_all_results[Run: JudgedRun](
     *, totals: Sequence[str] = (), lower_bounds: Sequence[str] = (), skipped: Sequence[str] = ()
-) -> Callable[[ListChecks], ListChecks]:
+) -> Callable[[_ListChecks[Run]], _ListChecks[Run]]:
     """Declare, by name, which of a function's checks need everybody's result. If one is missing, they are
     listed as not checked.
 
@@ -61,9 +61,9 @@ def needs_all_results(
             failure stands.
     """
 
-    def decorate(list_checks: ListChecks) -> ListChecks:
+    def decorate(list_checks: _ListChecks[Run]) -> _ListChecks[Run]:
         @wraps(list_checks)
-        def list_decidable_checks(found: Result) -> Iterator[Check]:
+        def list_decidable_checks(found: Run) -> Iterator[Check]:
             unheard = list_unheard(found.components)
             listed = set()
             for check in list_checks(found):

@@ -17,8 +17,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._results.judge.stored_verdict import PASSES, as_new_finding, read_stored_checks
 from vicinal._results.record.run_files.directory import find_other_version
 from vicinal._results.record.run_files.stored_code import refuse_outdated_code
-from vicinal.interface._default_evaluation import REPLAY_CHECK
-from vicinal.interface.checks import Check, unchecked
+from vicinal.interface.checks import REPLAY_CHECK, Check, unchecked
 
 if TYPE_CHECKING:
     from vicinal._results.judge.recorded_run import RecordedRun

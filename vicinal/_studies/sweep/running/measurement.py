@@ -14,7 +14,7 @@ from vicinal._functions.expected_answer import find_excepted_agents, to_number_a
 from vicinal._results.judge.conclusion import list_outcome_notes
 from vicinal._studies.sweep.options import COUNTS, LOST_COLUMN, OUTCOME_METRICS, PARTIAL_COUNTS, SCALE_COLUMN
 from vicinal.errors import RunFailed, UserError
-from vicinal.interface._default_evaluation import flatten_numbers
+from vicinal.interface._run_data.json_values import flatten_numbers
 from vicinal.interface.direct import DirectMechanism
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.runner._modes.unrecorded_run import run_unrecorded

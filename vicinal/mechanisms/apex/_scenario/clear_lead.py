@@ -9,7 +9,7 @@ from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, list_candidates
 from vicinal.mechanisms.apex._scenario.sections import VotingSection
 
 if TYPE_CHECKING:
-    from vicinal._results.judge.result import Result
+    from vicinal.interface._run_data.judged_run import JudgedRun
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
     from vicinal.topologies import LoadedScenario
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _NEGLIGIBLE = 0.01
 
 
-def describe_clear_lead(loaded: LoadedScenario, result: Result) -> Iterator[Notice]:
+def describe_clear_lead(loaded: LoadedScenario, result: JudgedRun) -> Iterator[Notice]:
     """Yield a notice if hardly a token was spent, and some voters' favourites have almost no chance."""
     mechanism, spent = loaded.spec.mechanism, result.numbers.get("spent")
     if not isinstance(mechanism, VotingSection) or mechanism.rule == TOTAL_RULE or not spent:

@@ -20,7 +20,7 @@ _BISECTIONS = 24
 
 def _replay_honest_bids(game: Game) -> list[list[float]]:
     """Return each agent's bids in the honest run, by ascending id."""
-    from vicinal.interface._default_evaluation import simulate_game
+    from vicinal.interface._agents.simulation import simulate_game
 
     bids: dict[str, list[float]] = {agent: [] for agent in sorted(game.private)}
 

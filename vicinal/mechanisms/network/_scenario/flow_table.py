@@ -10,7 +10,7 @@ from vicinal.interface.suggestions import closest_name
 from vicinal.mechanisms.network._scenario.python_objects import INDEX_COLUMN
 from vicinal.topologies._files.table_loading import SUMMARY_LABEL_PATTERN, normalise_column_name
 from vicinal.topologies._loading.scenario_inputs import map_ids_to_node_names
-from vicinal.topologies._loading.table_insertion import ParsedAgents, insert_agent_table
+from vicinal.topologies._loading.table_insertion import insert_agent_table
 from vicinal.topologies._sections.key_paths import is_overridden, list_noted_names, look_up
 from vicinal.topologies._sections.merging import merge
 from vicinal.topologies._sections.network_objects import ROWS
@@ -25,6 +25,7 @@ from vicinal.topologies._tables.agent_table import (
     validate_file_reference,
 )
 from vicinal.topologies._tables.column_types import AgentTableFile, convert_cells
+from vicinal.topologies._tables.parsed_agents import ParsedAgents
 from vicinal.topologies._tables.table_file import Records, find_column, read_cells
 
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
 from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface._judging.missing_results import describe_unheard, list_unheard, withhold_verdict
 from vicinal.interface._judging.unmet_assumptions import check_assumptions
@@ -21,9 +22,6 @@ if TYPE_CHECKING:
     from vicinal.interface.claims import Claims
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import Amounts, FinishedRun, Game
-
-# The key of a result's numbers that stores the checks.
-CLAIM_CHECKS = "claim_checks"
 
 
 @dataclass(frozen=True)
@@ -143,7 +141,7 @@ def _measure_welfare_loss(outcome: _Outcome) -> _Violation | str:
     environment, game = outcome.environment, outcome.game
     optimum = environment.optimum(game)
     if optimum is None:
-        return "no optimum is defined to compare the outcome with"
+        return NO_OPTIMUM
     welfare, best = environment.welfare(game, outcome.amounts), environment.welfare(game, optimum)
     utilities = environment.utilities_of_allocation(game, optimum).values()
     size = relative_error(welfare - best, best, welfare, *utilities)
