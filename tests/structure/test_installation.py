@@ -61,9 +61,16 @@ def test_an_installation_adds_only_the_names_of_its_libraries():
     assert {"numpy", "paho"} <= names <= TOP_LEVEL_NAMES
 
 
+def test_no_extra_installs_gmqtt():
+    """Its packages ``tests`` and ``examples`` would hide a user's folders."""
+    extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+    names = {Requirement(line).name for lines in extras.values() for line in lines}
+    assert "pytest" in names
+    assert "gmqtt" not in names
+
+
 def test_no_module_imports_gmqtt():
-    """Only the tests install it, so nothing else would notice."""
-    assert {"tests", "examples"} <= list_top_level_names("gmqtt")  # the reason for doing without it
+    """The Makefile installs it for the tests, so nothing else would notice."""
     folders = ("vicinal", "node", "broker", "topologies")
     sources = [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
     imports = re.compile(r"(import|from) gmqtt\b|import_module\(.gmqtt")
