@@ -8,7 +8,6 @@ from vicinal.node._values.config_copies import copy_config
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
 
-ATTRIBUTES = "vicinal:attributes"  # the key of ``topology.attributes`` in a scenario's ``graph.graph``
 _are_scalars = frozenset({float, int, str, bytes, bool, type(None)}).issuperset
 
 

@@ -13,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node._values.attribute_values import ADVICE, TAG, leave_out, pack_attribute
-from vicinal.node._values.nodes import ATTRIBUTES
-from vicinal.topologies._graphs.connectivity import HOW_READ
 from vicinal.topologies._graphs.parallel_edges import (
     MergeRules,
     ParallelEdges,
@@ -26,11 +24,10 @@ from vicinal.topologies._graphs.parallel_edges import (
 if TYPE_CHECKING:
     import networkx as nx
 
+    from vicinal.interface._built_graph import BuiltGraph
+
 Table = Mapping[Any, Any]
 type Arc = tuple[Any, Any, Table]  # a sender, a receiver and the attributes of their edge
-# The key in ``graph.graph`` of the arcs from which a graph was made. They tell more than its edges, such as
-# the two entries of a matrix for one undirected edge.
-ARCS = "vicinal:arcs"
 # An attribute may have this many entries at every node or edge, which suits a position or a name, and the
 # second number more in the whole graph. Runs that never read it pay for it too, so the limit is low.
 _FREE_ENTRIES = 8
@@ -39,14 +36,13 @@ _MAX_DEPTH = 8  # a plain choice; an attribute may contain itself
 _CHARACTERS_PER_ENTRY = 16  # about the length of a float in JSON
 
 
-def read_graph_attributes(graph: nx.Graph, ids: Mapping[Hashable, str]) -> dict[str, Any]:
-    """Return the attributes of a graph whose arrows carry messages."""
-    arcs = graph.graph.get(ARCS) or graph.edges(data=True)
+def read_graph_attributes(
+    graph: nx.Graph, arcs: Collection[Arc], ids: Mapping[Hashable, str]
+) -> dict[str, Any]:
+    """Return the attributes of a graph with these arcs, which carry messages."""
     attributes = collect_attributes(graph.nodes, arcs, ids, directed=graph.is_directed())
-    # vicinal's readers keep their notes in the same place. A graph from a file has nothing else there.
-    whole = {name: x for name, x in graph.graph.items() if not str(name).startswith("vicinal:")}
-    if whole and HOW_READ not in whole:
-        return {"nodes": {}, "edges": {}, **attributes, **pack_tables({"graph": whole})}
+    if graph.graph:
+        return {"nodes": {}, "edges": {}, **attributes, **pack_tables({"graph": graph.graph})}
     return attributes
 
 
@@ -173,27 +169,24 @@ def _count_entries(value: Any, depth: int = _MAX_DEPTH) -> float:
     return size
 
 
-def attach_attributes(graph: nx.DiGraph, nodes: Table, edges: Table, *, directed: bool) -> list[str]:
+def attach_attributes(built: BuiltGraph, nodes: Table, edges: Table) -> list[str]:
     """Keep attributes with a scenario's graph, from which ``Game.parts`` hands them to the agents.
 
     They may call an agent by its id or its node. Return the keys of those for which the graph has no place.
     """
     if not (nodes or edges):
         return []
-    ids = {str(node): agent for agent, node in graph.graph["nodes"].items()} | {i: i for i in graph}
+    ids = {str(node): agent for agent, node in built.nodes.items()} | {i: i for i in built.graph}
     unused = [f"nodes.{name}" for name in nodes if name not in ids]
     by_sender: dict[str, Any] = {}
     for a, row in edges.items():
         for b, table in row.items():
-            if graph.has_edge(ids.get(b), ids.get(a)) or (a == b and a in ids):
+            if built.graph.has_edge(ids.get(b), ids.get(a)) or (a == b and a in ids):
                 by_sender.setdefault(ids[a], {})[ids[b]] = table
             else:
                 unused.append(f"edges.{a}.{b}")
     own = {ids[name]: table for name, table in nodes.items() if name in ids}
-    graph.graph[ATTRIBUTES] = {
-        "nodes": own,
-        "edges": by_sender if directed else add_reverse_edges(by_sender),
-    }
+    built.attributes = {"nodes": own, "edges": by_sender if built.directed else add_reverse_edges(by_sender)}
     return unused
 
 

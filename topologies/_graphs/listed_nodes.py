@@ -12,7 +12,9 @@ from vicinal.topologies._graphs.edge_data import list_stated_nodes
 from vicinal.topologies._graphs.graph_attributes import collect_attributes, list_arcs
 
 if TYPE_CHECKING:
-    import networkx as nx
+    from vicinal.interface._built_graph import BuiltGraph
+
+    pass
 
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
 
@@ -47,10 +49,10 @@ def read_listed_nodes(topology: Mapping[str, Any]) -> dict[str, Any]:
     return {agent: nodes[name] for name, agent in assign_agent_ids(nodes).items()}
 
 
-def list_agents_as_given(topology: object, graph: nx.DiGraph) -> list[str]:
+def list_agents_as_given(topology: object, built: BuiltGraph) -> list[str]:
     """Return the ids of a validated ``[topology]``'s graph in the user's order. The graph sorts them."""
     noted = dict(getattr(topology, "native_nodes", None) or ())
-    return [i for i in dict.fromkeys([*graph.graph.get("nodes", noted), *graph]) if i in graph]
+    return [i for i in dict.fromkeys([*(built.nodes or noted), *built.graph]) if i in built.graph]
 
 
 def complete_function_sections(data: dict[str, Any]) -> None:

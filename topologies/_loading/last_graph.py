@@ -1,8 +1,8 @@
 """Build a graph once for all the scenarios of a job that have it in a row, as the runs of a sweep do."""
 
-import copy
 import gc
 import hashlib
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.input_snapshot import compute_once
@@ -12,12 +12,8 @@ from vicinal.topologies._loading.graph_building import build_any_graph
 if TYPE_CHECKING:
     from pathlib import Path
 
-    import networkx as nx
-
-    from vicinal.topologies.model import ExplicitTopology, FileTopology
-
-    AnyTopology = GraphGenerator | ExplicitTopology | FileTopology
-    BuiltGraph = tuple[nx.DiGraph, bool]
+    from vicinal.interface._built_graph import BuiltGraph
+    from vicinal.topologies._loading.graph_building import AnyTopology
 
 # A graph with so many directed edges takes several megabytes, and as long to build as a full collection.
 _LARGE_GRAPH_EDGES = 20_000
@@ -30,7 +26,7 @@ class _LastGraph:
 
     def release(self) -> None:
         """Forget the graph. A graph and its views refer to each other, so only the collector frees it."""
-        is_large = self.entry is not None and self.entry[1][0].size() >= _LARGE_GRAPH_EDGES
+        is_large = self.entry is not None and self.entry[1].graph.size() >= _LARGE_GRAPH_EDGES
         self.entry = None
         if is_large:
             gc.collect()
@@ -42,7 +38,7 @@ class _LastGraph:
 def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, for_function: bool) -> BuiltGraph:
     """Return what ``build_any_graph`` returns. A file stays as the job first read it.
 
-    The graph has its own dict ``graph``. All else is shared with other scenarios, and must not be changed.
+    Its fields may be replaced. Their content is shared with other scenarios, and must not be changed.
     """
     last = compute_once("last graph", _LastGraph)
     # Unlike `==`, the text tells the node or the weight 1 from 1.0, and shows the order of attributes.
@@ -54,7 +50,4 @@ def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, for_fun
         del entry
         last.release()  # first, because two large graphs may not fit in memory
         entry = last.entry = key, build_any_graph(topology, seed, folder, for_function)
-    graph, directed = entry[1]
-    own = copy.copy(graph)
-    own.graph = dict(graph.graph)
-    return own, directed
+    return replace(entry[1])

@@ -54,7 +54,7 @@ def _has_key(value: object, keys: frozenset[str]) -> bool:
 def _depends_on_seed(loaded: LoadedScenario) -> bool:
     """Build the inputs with two other seeds, because one may give the same inputs by chance."""
     others = (loaded.spec.model_copy(update={"seed": loaded.spec.seed + k}) for k in (1, 2))
-    built = (loaded.environment.build(spec, loaded.graph, loaded.path.parent) for spec in others)
+    built = (loaded._build_inputs(spec) for spec in others)
     try:
         return any(repr(inputs) != repr(loaded.utilities) for inputs in built)
     except Invalid:  # they are valid only with some seeds

@@ -109,7 +109,7 @@ def load(tmp_path):
 )
 def test_a_job_gets_no_graph_of_an_earlier_scenario(load, first, second):
     def describe(loaded):
-        return repr((loaded.graph.edges, loaded.graph.graph))
+        return repr((loaded.graph.edges, loaded.nodes, loaded.resolved()["topology"].get("attributes")))
 
     alone = describe(load(second, seed=2))
     with use_snapshot():
@@ -133,7 +133,7 @@ def test_a_graph_file_is_parsed_once_in_a_job_and_again_in_the_next(load, tmp_pa
 
 def test_scenarios_that_share_a_graph_have_their_own_notices(load):
     with use_snapshot():
-        load().graph.graph["notes"] = ("earlier",)
+        load()._built.notes = ("earlier",)
         assert "earlier" not in load().notes
 
 

@@ -13,7 +13,6 @@ from vicinal._results.judge.components import components_from_reports
 from vicinal.errors import RunFailed
 from vicinal.interface._agents.members_share import scale_rules_to_component
 from vicinal.interface._judging.missing_results import is_about_unheard
-from vicinal.node._values.nodes import ATTRIBUTES
 from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 if TYPE_CHECKING:
@@ -92,8 +91,6 @@ def _final_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[st
     its agents reported the other as absent.
     """
     graph = nx.DiGraph()
-    if ATTRIBUTES in loaded.graph.graph:
-        graph.graph[ATTRIBUTES] = loaded.graph.graph[ATTRIBUTES]
     graph.add_nodes_from(sorted(agents))
     graph.add_edges_from(
         (i, j)
@@ -114,7 +111,7 @@ def restrict_scenario_to_agents(
         return whole
     private_inputs = {i: whole.utilities[i] for i in graph}
     return _RestrictedScenario(
-        whole.spec, whole.path, whole.text, graph, whole.directed, private_inputs, whole
+        whole.spec, whole.path, whole.text, replace(whole._built, graph=graph), private_inputs, whole
     )
 
 

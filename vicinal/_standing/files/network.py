@@ -318,14 +318,14 @@ def _create_adapter(
             raise invalid(f"environment.{key}", "given", PRIVATE_KEY_MESSAGE)
     written = copy.deepcopy(section)
     adapter_class.fill_required_keys(section, environment, pooled=pooled)
-    public_scenario, graph, directed = scenario.resolve_public(data, path.parent)
+    public_scenario, built = scenario.resolve_public(data, path.parent)
     if public_scenario.synchrony.mode != "rounds":
         raise invalid(
             "synchrony.mode",
             format_got(public_scenario.synchrony.mode),
             '"rounds" in a standing network',
         )
-    if directed:
+    if built.directed:
         raise invalid("topology", "is directed", "an undirected graph, because votes travel both ways")
     guard = decisions.guard or decisions.interval / 6
     adapter = adapter_class(
@@ -333,7 +333,7 @@ def _create_adapter(
             written,
             data,
             public_scenario,
-            graph,
+            built,
             path.parent,
             decisions.interval,
             guard,

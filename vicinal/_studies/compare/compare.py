@@ -436,9 +436,9 @@ def _copy_scenario_per_mechanism(
         else:
             loaded = problems[label] = _load_source(source_of_copies, agent=entry)
             if not isinstance(loaded, str):
-                loaded.graph.graph |= base.graph.graph | loaded.graph.graph
+                built = replace(loaded._built, labels=loaded.labels or base.labels)
                 folders = (*base.code_folders, *loaded.code_folders)
-                problems[label] = replace(loaded, code_folders=folders)._with_notes(base.notes)
+                problems[label] = replace(loaded, _built=built, code_folders=folders)._with_notes(base.notes)
     return base, problems
 
 

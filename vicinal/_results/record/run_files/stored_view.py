@@ -282,6 +282,6 @@ def restore_scenario_for_display(
     )
     topology: Any = scenario.topology
     runs_function = names_users_function(dict(scenario.mechanism))
-    graph, directed = build_any_graph(topology, scenario.seed, path.parent, runs_function)
+    built = build_any_graph(topology, scenario.seed, path.parent, runs_function)
     stand_ins = StoredMechanism(view), _StoredEnvironment(scenario.environment.kind, view["legend"])
-    return StoredScenario(scenario, path, text, graph, directed, view["private"], view["rules"], *stand_ins)
+    return StoredScenario(scenario, path, text, built, view["private"], view["rules"], *stand_ins)

@@ -15,8 +15,7 @@ from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignmen
 from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results
 
 if TYPE_CHECKING:
-    import networkx as nx
-
+    from vicinal.interface._built_graph import BuiltGraph
     from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
     from vicinal.topologies.model import Scenario
@@ -26,7 +25,7 @@ _FORBIDDEN_KEY = "environment.forbidden"
 
 def apply_forbidden_items(
     scenario: Scenario,
-    graph: nx.DiGraph,
+    built: BuiltGraph,
     rows: dict[str, list[float]],
     items: Sequence[str],
     capacities: Sequence[int],
@@ -40,7 +39,7 @@ def apply_forbidden_items(
         Invalid: for unknown names, or if some agents have too few permitted places.
     """
     forbidden: dict[str, set[int]] = {i: set() for i in rows}
-    for agent, item in _read_forbidden_pairs(scenario, graph, {name: name for name in items}, "item"):
+    for agent, item in _read_forbidden_pairs(scenario, built, {name: name for name in items}, "item"):
         forbidden[agent].add(items.index(item))
     if closed := {k for k, count in enumerate(capacities) if count == 0}:
         _lower_forbidden_scores(rows, dict.fromkeys(rows, closed))
@@ -52,8 +51,7 @@ def apply_forbidden_items(
     # Check that every agent is sure to get a permitted item. If removing an agent does not shrink the maximum
     # matching of agents to permitted items, then some maximum matching leaves that agent without an item.
     losses = solve_assignment(permitted[:, places > 0], None, places[places > 0]).loss.min(axis=1)
-    labels = graph.graph.get("labels", {})
-    if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
+    if short := [built.labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
         raise invalid(_FORBIDDEN_KEY, f"leaves too few places for {format_name_list(short)}", expected)
     _lower_forbidden_scores(rows, forbidden)
@@ -61,7 +59,7 @@ def apply_forbidden_items(
 
 
 def apply_forbidden_partners(
-    scenario: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
+    scenario: Scenario, built: BuiltGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
 ) -> dict[str, dict[str, list[int]]]:
     """Apply the scenario's list of pairs of agents that must not be matched.
 
@@ -69,7 +67,7 @@ def apply_forbidden_partners(
     scores, give forbidden partners the agent's lowest score.
     """
     forbidden: dict[str, set[int]] = {i: set() for i in rows}
-    for agent, partner in _read_forbidden_pairs(scenario, graph, _index_agent_names(graph), "agent"):
+    for agent, partner in _read_forbidden_pairs(scenario, built, _index_agent_names(built), "agent"):
         if (agent in sides[0]) == (partner in sides[0]):
             raise invalid(
                 _FORBIDDEN_KEY, f"{agent} and {partner} are on the same side", "agents on different sides"
@@ -116,14 +114,14 @@ def measure_forbidden_probability(run: FinishedRun) -> dict[str, float]:
     return {"forbidden_chance": max(chances, default=0.0)} if pairs else {}
 
 
-def _index_agent_names(graph: nx.DiGraph) -> dict[str, str]:
-    return {label: i for i, label in graph.graph.get("labels", {}).items()} | {i: i for i in graph}
+def _index_agent_names(built: BuiltGraph) -> dict[str, str]:
+    return {label: i for i, label in built.labels.items()} | {i: i for i in built.graph}
 
 
 def _read_forbidden_pairs(
-    scenario: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
+    scenario: Scenario, built: BuiltGraph, targets: Mapping[str, str], kind: str
 ) -> Iterator[tuple[str, str]]:
-    setting, agents = scenario.environment.forbidden or {}, _index_agent_names(graph)
+    setting, agents = scenario.environment.forbidden or {}, _index_agent_names(built)
     if setting and getattr(scenario.mechanism, "regulariser", None):
         raise invalid(_FORBIDDEN_KEY, "given with mechanism.regulariser", "only one of the two")
     for agent, names in setting.items():

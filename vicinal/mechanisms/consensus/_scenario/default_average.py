@@ -7,17 +7,22 @@ import networkx as nx
 from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
 
 if TYPE_CHECKING:
+    from vicinal.interface._built_graph import BuiltGraph
     from vicinal.topologies.model import Scenario
 
 
-def choose_average(spec: Scenario, graph: nx.DiGraph, directed: bool) -> dict[str, object]:
+def choose_average(spec: Scenario, built: BuiltGraph) -> dict[str, object]:
     """Return the keys of accelerated gossip, or none where "ratio" is needed or quicker."""
     mechanism = spec.mechanism
     if "primitive" in mechanism.model_fields_set or mechanism.accelerate is False:
         return {}
-    if directed or spec.synchrony.mode == "free" or any(getattr(mechanism, key) for key in SCHEDULE_KEYS):
+    if (
+        built.directed
+        or spec.synchrony.mode == "free"
+        or any(getattr(mechanism, key) for key in SCHEDULE_KEYS)
+    ):
         return {}
-    return {} if _is_like_a_star(graph) else {"primitive": "metropolis", "accelerate": True}
+    return {} if _is_like_a_star(built.graph) else {"primitive": "metropolis", "accelerate": True}
 
 
 def _is_like_a_star(graph: nx.DiGraph) -> bool:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def flows_from_traffic_demands(
-    section: BackboneSection, graph: nx.Graph
+    section: BackboneSection, demands: Mapping[str, TrafficDemand]
 ) -> tuple[dict[str, FlowSection], dict[str, float], dict[str, str]]:
     """Create a flow for each of the largest traffic demands in the backbone file. Return the flows, each
     flow's traffic volume divided by the mean volume of these flows, and each flow's name in the file.
@@ -26,7 +26,6 @@ def flows_from_traffic_demands(
     Raises:
         Invalid: if the file has fewer demands than requested.
     """
-    demands: dict[str, TrafficDemand] = graph.graph.get("demands", {})
     if len(demands) < section.demands:
         expected = f"{len(demands)} at most, as the file has" if demands else "no such key: the file has none"
         raise invalid("environment.backbone.demands", f"got {section.demands}", expected)

@@ -90,9 +90,9 @@ def resolve_link_network(
     routes: dict[str, FlowRoute] = {}
     names: dict[str, str] = {}
     if environment.backbone is not None:
-        graph = build_backbone(environment.backbone, folder)
-        notes = graph.graph.get("notes", ())
-        flows, demands, names = flows_from_traffic_demands(environment.backbone, graph)
+        backbone = build_backbone(environment.backbone, folder)
+        graph, notes = backbone.graph, backbone.notes
+        flows, demands, names = flows_from_traffic_demands(environment.backbone, backbone.demands)
         flows = dict(sorted((flows | environment.flows).items()))
         paths = route_flows(graph, flows, by_length=environment.backbone.route_by is not None)
         routes = {i: _describe_route(graph, flow, paths[i]) for i, flow in flows.items()}
