@@ -1,19 +1,17 @@
 """The experiments as Mesa models, with agents on a ``Network``, staged steps, a ``DataCollector`` and
 ``batch_run``. Agents read each other's attributes, and keep the list of their neighbours, which is faster
-than asking their cell in each step.
+than asking their cell in each step. The network gets no layout, which only a drawing would need.
 """
 
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import mesa
+import networkx as nx  # noqa: TC002 (`batch_run` reads the model's hints)
 import numpy as np
 from mesa.discrete_space import FixedAgent, Network
 
 from benchmarks.experiments.cases import DIMENSION, RATE, STEP, SWEPT_LOSSES, Case, Job, measure_spread
-
-if TYPE_CHECKING:
-    import networkx as nx
 
 
 class Averager(FixedAgent):
@@ -96,12 +94,12 @@ class Experiment(mesa.Model):
     """One run. An edge that is down counts as two losses, each with its own draw."""
 
     def __init__(self, case: Case, seed: int, loss: float, graph: nx.Graph | None = None) -> None:
-        super().__init__(seed=seed)
+        super().__init__(rng=seed)
         graph = graph or case.draw_graph(seed)
         self.loss = loss
         self.rounds = case.rounds
         _, self.delay = case.links.get("delay", (0, 0))
-        self.grid = Network(graph, capacity=1, random=self.random)
+        self.grid = Network(graph, capacity=1, random=self.random, layout=None)
         agent_class = {"average": Averager, "push": Pusher, "track": Tracker}[case.algorithm]
         for node, private in case.draw_inputs(graph, seed).items():
             agent_class(self, self.grid[node], private)
@@ -127,8 +125,10 @@ def prepare(case: Case) -> Job:
     """Return the job of a case."""
 
     def sweep() -> float:
-        parameters = {"case": case, "loss": SWEPT_LOSSES, "seed": range(case.seeds)}
-        rows = mesa.batch_run(Experiment, parameters, data_collection_period=1, display_progress=False)
+        parameters = {"case": case, "loss": SWEPT_LOSSES}
+        rows = mesa.batch_run(
+            Experiment, parameters, rng=range(case.seeds), data_collection_period=1, display_progress=False
+        )
         return [row["spread"] for row in rows if row["RunId"] == 0][-1]
 
     def run() -> float:
