@@ -6,7 +6,7 @@ import threading
 import weakref
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, replace
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 from unittest import mock
@@ -210,12 +210,11 @@ def test_heard_is_plain_data_that_holds_its_arrivals_before_they_are_read(links,
     def return_heard(config):
         yield Say(7)
         heard = yield Say(7)
-        assert heard != replace(copy.copy(heard), _arrivals=((1 - config.agent, 7, 5),))
-        return asdict((yield Say(7)))
+        assert heard == copy.deepcopy(heard)
+        return type(heard)(**asdict((yield Say(7)))).arrivals
 
     value = vicinal.run([(0, 1)], return_heard, links=links, lockstep=True).values[0]
-    assert list(value)[-3:] == ["skipped", "_arrivals", "_were_arrivals_read"]
-    assert value["_arrivals"] == ((1, 7, age),)
+    assert value == ((1, 7, age),)
 
 
 @pytest.mark.parametrize("links", [None, {"loss": 0.1}])

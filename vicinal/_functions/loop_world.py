@@ -5,7 +5,7 @@ An unusual action or reading leaves its round to ``BlockMembers``, as does a wra
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal._functions.loop_agent import NO_VALIDATORS, LoopAgent, is_plain
+from vicinal._functions.loop_agent import LoopAgent, is_plain
 from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
@@ -90,7 +90,7 @@ class ActingAgent(LoopAgent):
             None if yielded.record is None else self._measurements.flatten(yielded.record, self.protocol)
         )
         self.stage = ACT_KIND
-        self.validators = NO_VALIDATORS
+        self.accepts = self.accepts_told = None
         self._waited = 0
         return True
 

@@ -12,7 +12,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, cast
 
 from vicinal._functions.function_agent import run_agent
-from vicinal._functions.loop_agent import NO_VALIDATORS, OUTSIDE_SETTLING, Island, LoopAgent
+from vicinal._functions.loop_agent import OUTSIDE_SETTLING, Island, LoopAgent
 from vicinal._functions.loop_world import READING, ActingAgent, LoopWorld
 from vicinal._functions.world import InspectedSay, run_in_world
 from vicinal.node.protocol._contract import format_round
@@ -82,6 +82,7 @@ class _LoopMembers(BlockMembers):
         self._island.round = self._round
         for agent in self._island.running.values():
             agent.post(kind)
+        self._island.mail.fill_in_silence(self._island.silence)
 
     def step(self) -> dict[AgentId, Any]:
         results = super().step() if self._plain_kind is None else self._step_plain_round(self._plain_kind)
@@ -95,8 +96,9 @@ class _LoopMembers(BlockMembers):
         next_says = {}
         running = self._island.running
         for i in self._says:
-            if (validators := running[i].validators) != NO_VALIDATORS:
-                running[i].validate_mail(*validators)
+            agent = running[i]
+            if agent.accepts is not None or agent.accepts_told is not None:
+                agent.validate_mail()
             try:
                 next_says[i] = protocols[i].send(None)
             except StopIteration as stop:

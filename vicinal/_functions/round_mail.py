@@ -23,7 +23,7 @@ class RoundMail:
     once would double the memory.
 
     Attributes:
-        broadcasts: sender -> its body, unless it is silent.
+        broadcasts: sender -> its body. It is empty if all are silent.
         openers: sender -> what makes a receiver's copy of its broadcast, unless all can share it.
         inboxes: receiver -> sender -> its direct message.
         settling_parts: id -> the agent's part of ``all_settled``, if that is undecided.
@@ -53,6 +53,11 @@ class RoundMail:
             self.inboxes[receiver][sender] = message
             self._decoded_senders.add(sender)
 
+    def fill_in_silence(self, silence: dict[Any, None]) -> None:
+        """End the posting, given None for each agent. That spares every receiver a test for each sender."""
+        if 0 < len(self.broadcasts) < len(silence):
+            self.broadcasts = silence | self.broadcasts
+
     def collect_direct(self, receiver: str, senders: Iterable[Any]) -> dict[Any, Any]:
         """Return the direct messages in an agent's inbox, in the order of ``senders``."""
         direct = self.inboxes.pop(receiver)
@@ -68,13 +73,12 @@ class RoundMail:
         """Return a receiver's own copies of the broadcasts, given None for each of its senders."""
         bodies = self.broadcasts
         collected = silence.copy()
-        if self.openers:
+        if openers := self.openers:
             for sender in silence:
-                opener = self.openers.get(sender)
-                collected[sender] = bodies.get(sender) if opener is None else opener(bodies[sender])
+                collected[sender] = openers[sender](bodies[sender]) if sender in openers else bodies[sender]
         elif bodies:
             for sender in silence:
-                collected[sender] = bodies.get(sender)
+                collected[sender] = bodies[sender]
         return collected
 
 

@@ -8,6 +8,7 @@ from array import array
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -42,7 +43,6 @@ _FLUSH_SECONDS = 5.0
 # Buffered measurements are also written once they reach this many values. Writing takes about 100 bytes of
 # memory per value.
 _FLUSH_VALUES = 500_000
-_NUMBER_TYPES = frozenset({float, np.float64, int})
 
 
 @dataclass(slots=True)
@@ -236,19 +236,18 @@ class LockstepRecorder:
         names = self._usual_names
         if not names:
             return False
-        values: list[Any] = []
-        for i in self._ids:
-            record = says[i].record
-            if type(record) is not dict or tuple(record) != names:
-                return False
-            values += record.values()
-        if not (_NUMBER_TYPES.issuperset(map(type, values)) and all(map(math.isfinite, values))):
+        records: list[Any] = [says[i].record for i in self._ids]
+        try:
+            values = array("d", [*chain.from_iterable(map(dict.values, records))])
+        except TypeError, OverflowError:  # some agent has recorded nothing, or something else than a float
+            return False
+        if [*map(tuple, records)] != [names] * len(records) or not math.isfinite(sum(values)):
             return False
         buffer = self._buffers[names]
         buffer.agents += self._indices
         buffer.rounds += array("q", [round_]) * len(self._ids)
         buffer.times += array("d", [now]) * len(self._ids)
-        buffer.values.fromlist(values)
+        buffer.values += values
         self._buffered += len(values)
         return True
 
