@@ -240,9 +240,12 @@ def _copy_small_packages(bundle: UserCodeBundle, folder: Path | None) -> None:
 
 def find_named_files(base: Path, strings: list[str]) -> list[Path]:
     """Return the files that strings with a dot name, relative to ``base`` or to a folder among them."""
-    folders = [base, *(base / text for text in strings if os.path.isdir(base / text))]
-    candidates = (folder / text for folder in folders for text in strings if "." in text)
-    return [file for file in candidates if os.path.isfile(file)]
+    # Each load of a scenario asks this for every string of the user's code, for which pathlib is too slow.
+    if not (names := [text for text in strings if "." in text]):
+        return []
+    folders = [base, *filter(os.path.isdir, (os.path.join(base, text) for text in strings))]
+    candidates = (os.path.join(folder, name) for folder in folders for name in names)
+    return [Path(file) for file in candidates if os.path.isfile(file)]
 
 
 def _locate_user_module(module: str, folder: Path | None) -> tuple[Path, Path] | None:
@@ -259,10 +262,10 @@ def _locate_user_module(module: str, folder: Path | None) -> tuple[Path, Path] |
         return None
     roots = [Path(location).absolute().parent for location in locations]
     for root in roots if folder is None else (folder, *roots):
-        stem = root.joinpath(*module.split("."))
-        for path in (stem / "__init__.py", stem.with_suffix(".py")):
-            if os.path.isfile(path):
-                return root, path
+        stem = os.path.join(root, *module.split("."))  # most names are no modules, and pathlib is slow
+        for file in (os.path.join(stem, "__init__.py"), f"{stem}.py"):
+            if os.path.isfile(file):
+                return root, Path(file)
     return None
 
 

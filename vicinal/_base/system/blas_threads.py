@@ -5,6 +5,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import lru_cache
 from typing import Any
 
 # The environment that gives a new process one thread. Agents' arrays are usually small, so more threads would
@@ -67,6 +68,16 @@ def count_torch_threads_under_limit() -> Iterator[list[int]]:
         _torch_counts.reset(token)
 
 
+@lru_cache(maxsize=1)
+def _find_thread_pools(module_count: int) -> Any:
+    """Return threadpoolctl's controller. Its search takes milliseconds, so it is repeated only after an
+    import, which is how libraries get loaded. Listing them with ``ctypes.util.dllist`` can deadlock.
+    """
+    from threadpoolctl import ThreadpoolController
+
+    return ThreadpoolController()
+
+
 @contextmanager
 def limit_to_one_thread(wanted: bool = True) -> Iterator[None]:
     """Give the loaded BLAS and OpenMP libraries one thread, if that is wanted.
@@ -76,9 +87,7 @@ def limit_to_one_thread(wanted: bool = True) -> Iterator[None]:
     if not wanted:
         yield
         return
-    from threadpoolctl import ThreadpoolController
-
-    controller = ThreadpoolController()
+    controller = _find_thread_pools(len(sys.modules))
     blas_libraries = controller.select(user_api="blas").lib_controllers
     with _LIMIT.apply(blas_libraries), controller.select(user_api="openmp").limit(limits=1):
         yield
