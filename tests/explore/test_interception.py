@@ -309,3 +309,16 @@ def test_a_generator_with_its_own_seed_keeps_its_numbers():
         return random.Random(5).random()
 
     assert run(agent).results["client"] == random.Random(5).random()
+
+
+def test_the_first_step_of_an_eager_task_has_the_agents_clock():
+    """aiohttp resolves names in such a task."""
+
+    async def read_clock():
+        return time.monotonic()
+
+    async def agent(node):
+        await asyncio.sleep(0.5)
+        return await asyncio.create_task(read_clock(), eager_start=True)
+
+    assert Simulation(PAIR, agent, intercept=True).run().results == {"client": 0.5, "server": 0.5}

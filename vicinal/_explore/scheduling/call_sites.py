@@ -55,7 +55,9 @@ def is_called_through(packages: Collection[str]) -> bool:
 
 def list_calling_modules() -> list[str]:
     """Return the module of each function that the running agent is inside."""
-    modules = (frame.f_globals.get("__name__") or "" for frame in _agent_frames())
+    # An eager task takes its first step inside ``create_task``, and is the agent's own code all the same.
+    frames = (frame for frame in _agent_frames() if frame.f_code.co_qualname != "VirtualLoop.create_task")
+    modules = (frame.f_globals.get("__name__") or "" for frame in frames)
     return [module for module in modules if module != __name__]
 
 
