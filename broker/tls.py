@@ -11,7 +11,7 @@ import ssl
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.broker.transport import BadCertificate
+from vicinal.broker.transport import BadCertificate, OutOfDateCertificate
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
@@ -35,7 +35,7 @@ DISCONNECT_HINT = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
     "and key) and received none"
 )
-OUT_OF_DATE = "cannot be used today"
+_OUT_OF_DATE_CODES = (9, 10)  # OpenSSL's codes for a certificate that is not yet valid, or has expired
 _CERTIFICATE = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
 _SEQUENCE = 0x30  # the DER tag of a sequence
 _UTC_TIME = 0x17  # the DER tag of a time with a two-digit year
@@ -90,7 +90,8 @@ def _build_context(
 def explain_tls_error(error: BaseException | str, address: Address) -> BadCertificate | None:
     """Translate a TLS failure into a readable BadCertificate. Return None for other errors."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return BadCertificate(f"{address}: {_explain_verification_error(error, address)}")
+        kind = OutOfDateCertificate if error.verify_code in _OUT_OF_DATE_CODES else BadCertificate
+        return kind(f"{address}: {_explain_verification_error(error, address)}")
     text = str(error).lower().replace("_", " ")
     if "wrong version number" in text or "record layer failure" in text:
         return BadCertificate(f"{address}: does not speak TLS; expected a TLS port, or mqtt:// for this one")
@@ -113,9 +114,9 @@ def _explain_verification_error(error: ssl.SSLCertVerificationError, address: Ad
         return f"the broker's certificate is not signed by {authority}: {message}{hint}"
     if "mismatch" in message.lower():
         return f"the broker's certificate is for another name ({message}); expected one for {address.host!r}"
-    if "expired" in message or "not yet valid" in message:
+    if error.verify_code in _OUT_OF_DATE_CODES:
         now = f"{datetime.datetime.now(datetime.UTC):%Y-%m-%d %H:%M} UTC"
-        problem = f"the broker's certificate, or that of its authority, {OUT_OF_DATE}: {message}"
+        problem = f"the broker's certificate, or that of its authority, cannot be used today: {message}"
         return f"{problem}; this machine's time is {now}"
     return f"the broker's certificate is refused: {message}; expected one signed by {authority}"
 

@@ -55,6 +55,10 @@ class BadCertificate(BrokerError):
     """TLS failed because a file is unusable or one side rejected a certificate. Retrying does not help."""
 
 
+class OutOfDateCertificate(BadCertificate):
+    """By this machine's clock, a certificate has expired or is not yet valid."""
+
+
 class NotPermitted(BrokerError):
     """The broker refused a subscription. Mosquitto never causes this error: it accepts the subscription
     and withholds the forbidden messages instead.

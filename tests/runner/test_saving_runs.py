@@ -51,7 +51,9 @@ def test_a_folder_without_a_result_is_explained(tmp_path, files, cause):
 
 def test_what_the_table_prints_is_a_stored_notice_but_no_warning(tmp_path, monkeypatch):
     checks = [shown("welfare", 1)]
-    evaluated = result_showing(checks=checks, outcome_summary=["the tally", "note: a tie"])
+    evaluated = result_showing(
+        checks=checks, outcome_summary=["the tally", "note: a tie"], outcome_notes=["a tie"]
+    )
     monkeypatch.setattr(conclusion, "evaluate_reports", Mock(return_value=evaluated))
     assert run(tmp_path, warn=pytest.fail).notices == ["a tie"]
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import Invalid, Problem, format_key_path
@@ -47,7 +48,7 @@ def _name_problem(problem: Problem, names: Mapping[str, str]) -> Problem:
     segments = problem.key.split(".")
     segments[2:] = [format_key_path([names[x]]) if x in names else x for x in segments[2:]]
     got, expected = (name_agents_in(text, names) for text in (problem.got, problem.expected))
-    return Problem(".".join(segments), got, expected)
+    return replace(problem, key=".".join(segments), got=got, expected=expected)
 
 
 def name_links(loaded: LoadedScenario, links: Iterable[Link]) -> dict[str, str]:

@@ -85,7 +85,7 @@ def advise_on_misplaced_key(problem: Problem) -> Problem:
     the file's last table.
     """
     key = problem.key.rpartition(".")[2]
-    if not problem.got.startswith("unknown key") or key not in fields_by_key(Scenario):
+    if problem._case != "unknown-key" or key not in fields_by_key(Scenario):
         return problem
     return replace(problem, expected=f"{problem.expected}; a line for `{key}` belongs above the first table")
 
@@ -109,7 +109,10 @@ def _translate_error(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
     if isinstance(item["input"], str) and "did you mean" not in expected:
         # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
         expected += did_you_mean(item["input"], _QUOTED.findall(expected))
-    return Problem(format_key_path(keys), got, expected)
+    problem = Problem(format_key_path(keys), got, expected)
+    if item["type"] == "extra_forbidden":
+        return replace(problem, _case="unknown-key")
+    return replace(problem, _case="text") if isinstance(item["input"], str) else problem
 
 
 def _drop_alternative(keys: Keys) -> Keys:

@@ -29,7 +29,9 @@ def refuse_stored_keys(data: Mapping[str, Any], stated: Collection[str]) -> None
     """Raise ``Invalid`` if a user has ``stated`` one of the ``STORED_KEYS`` for a function."""
     if may_name_function(data) and (keys := [key for key in STORED_KEYS if key in stated]):
         expected = 'only agent = "module:function" to name the function'
-        raise Invalid(*(Problem(f"mechanism.{key}", "unknown key", expected) for key in keys))
+        raise Invalid(
+            *(Problem(f"mechanism.{key}", "unknown key", expected, _case="unknown-key") for key in keys)
+        )
 
 
 def follow_agent_override(data: dict[str, Any], overridden: Collection[str]) -> None:
@@ -47,4 +49,4 @@ def blame_function_key(problem: Problem, data: Mapping[str, Any]) -> Problem:
     """Return the problem under the key ``mechanism.agent``, which users write for ``function``."""
     if problem.key != "mechanism.function" or not may_name_function(data):
         return problem
-    return problem if problem.got == "unknown key" else replace(problem, key=AGENT_KEY)
+    return problem if problem._case == "unknown-key" else replace(problem, key=AGENT_KEY)

@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from vicinal._base.spelling import format_count
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.number_formats import is_address, possible_decimal_marks
 from vicinal.topologies._files.table_loading import (
@@ -177,7 +177,9 @@ def validate_file_reference(table: object, key: str) -> AgentTableFile:
         if name in fields:
             raise invalid(f"{key}.{name}", f"got {value}", str(fields[name].description)) from None
         known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
-        raise invalid(f"{key}.{name}", f"unknown key with value {value}", known) from None
+        raise Invalid(
+            Problem(f"{key}.{name}", f"unknown key with value {value}", known, _case="unknown-key")
+        ) from None
 
 
 def _read_file(

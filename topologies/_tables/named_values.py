@@ -27,6 +27,7 @@ class NamedValues:
         ids: node name -> agent id.
         notes: notices for the user, added while the rows are matched.
         follows_graph: whether a position counts agents in the order of ``ids``, and not by ascending id.
+        is_file: whether the table comes from a file, of which a scenario can select columns.
         columns: all names, in order of first appearance, or ascending if they are 0, 1, ... or 1, 2, ...
     """
 
@@ -35,6 +36,7 @@ class NamedValues:
     ids: Mapping[str, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     follows_graph: bool = field(default=False, kw_only=True)
+    is_file: bool = field(default=False, kw_only=True)
     columns: list[str] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -68,7 +70,7 @@ class NamedValues:
             raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)
         if missing := [name for name in names if name not in row]:
             expected = f"a value for each of {format_name_list(names)}"
-            if place.startswith("line "):  # of a file
+            if self.is_file:
                 expected += ". If a column is not needed, list the others in utilities.columns"
             raise invalid("utilities", f"{place}: no value for {format_name_list(missing)}", expected)
         return [row[name] for name in names]
@@ -123,7 +125,7 @@ class NamedValues:
             if len(row) < len(self.rows[agent]):
                 got = f"{self.places[agent]}: an agent is named both by its node and by its id"
                 raise invalid("utilities", got, "one value for each agent")
-        return NamedValues(rows, self.places, notes=self.notes)
+        return NamedValues(rows, self.places, notes=self.notes, is_file=self.is_file)
 
 
 def _sort_numbered_columns(names: Sequence[str], start: int) -> list[str]:

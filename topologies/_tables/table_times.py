@@ -32,12 +32,12 @@ _CLOCK = re.compile(
 _ZONE_SUFFIX = re.compile(r"(.*\S) ?\[([^\[]+)\]|(.*\S) (?:\(([A-Z/]+)\)|([A-Z]{3,4}))")
 # A dot separates hours from minutes only after a date, because 7.30 alone may be a number.
 _DOTTED_CLOCK = re.compile(r"\A(\d+[-./]\d+[-./]\d+[ T])(\d\d?(?:\.\d\d){1,2})(?![.\d])")
-_DAY_FIRST_HINT = ", or --set inputs.day_first=true or false"
 _DAYS = re.compile(r"(\d{1,4}) days?")  # Python, pandas and workbooks write durations as "1 day, 2:00:00"
 _WEEKDAY = re.compile(r"\A(mon|tue|wed|thu|fri|sat|sun)[a-z]*,? ", re.I)
 _SLASHED = re.compile(r"(\d{1,2})[/-](\d{1,2})(?:/|-(?=\d{4}))(\d{4}|\d\d)")
 _NUMERIC_DATE_FORMATS = ("%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%d.%m.%Y", "%d.%m.%y", "%d-%b-%Y", "%d-%b-%y")
 _NAMED_MONTH_FORMATS = ("%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y")
+_CLEAR_DATE = "a date such as 2027-01-05"
 
 
 class TimeError(ValueError):
@@ -52,7 +52,7 @@ class DayOrderError(TimeError):
     """The date in the quoted ``cell`` can begin with the day or the month."""
 
     def __init__(self, cell: str) -> None:
-        expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
+        expected = f"{_CLEAR_DATE}, or --set inputs.day_first=true or false"
         super().__init__(f"{cell} can begin with the day or the month", expected)
         self.cell = cell
 
@@ -124,8 +124,8 @@ def locate_time_errors(key: str, place: str = "", *, options: str | None = None)
 def explain_time_error(error: TimeError, key: str, place: str, *, options: str | None) -> Invalid:
     """Return the ``Invalid`` that ``locate_time_errors`` raises for an error."""
     expected = error.expected
-    if options is not None:
-        expected = expected.replace(_DAY_FIRST_HINT, options and f", or {options}.day_first = true or false")
+    if isinstance(error, DayOrderError) and options is not None:
+        expected = f"{_CLEAR_DATE}, or {options}.day_first = true or false" if options else _CLEAR_DATE
     return invalid(key, f"{place}{error}", expected)
 
 

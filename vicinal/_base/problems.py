@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from vicinal.errors import VicinalError
 
@@ -23,6 +24,12 @@ class Problem:
     key: str
     got: str
     expected: str
+    # What code must tell apart: the table has no such key, or the key has a text that it does not take.
+    _case: Literal["unknown-key", "text"] | None = field(
+        default=None, repr=False, compare=False, kw_only=True
+    )
+    # The name that stands for no agent, if that is the error.
+    _unknown_agent: str | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     def __str__(self) -> str:
         return f"{self.key}: {self.got}; expected {self.expected}"
@@ -52,6 +59,9 @@ class ScenarioError(VicinalError):
     The message has one line per error, with the file, the key path, the value and the expected value.
     """
 
+    # Those that the message reports. It may also be about something else than a key, such as the file.
+    _problems: tuple[Problem, ...] = ()
+
     @classmethod
     def of(cls, where: str, problems: Iterable[Problem], origin: Mapping[str, str]) -> ScenarioError:
         """Create the error that reports the ``problems`` of the file ``where``, one per line.
@@ -61,7 +71,18 @@ class ScenarioError(VicinalError):
             problems: at least one.
             origin: keys that do not come from the file, with the option or argument that set them.
         """
-        return cls("\n".join(f"{where}: {problem.blaming(origin)}" for problem in problems))
+        blamed = tuple(problem.blaming(origin) for problem in problems)
+        error = cls("\n".join(f"{where}: {problem}" for problem in blamed))
+        error._problems = blamed
+        return error
+
+    def _append(self, text: str) -> None:
+        """Add a text to the end of the message."""
+        self.args = (f"{self}{text}",)
+
+
+class UntraceableScenario(ScenarioError):
+    """The scenario asks for a trace, which its other keys rule out."""
 
 
 class Invalid(VicinalError):

@@ -45,6 +45,8 @@ class Check:
     value: str = ""
     group: str = "outcome"
     statement: str = field(default="", repr=False, compare=False)
+    # Whether it fails by today's rules, but is only shown, because the stored run has passed.
+    _is_new_finding: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
     @property
     def text(self) -> str:

@@ -20,7 +20,7 @@ def explain_advised_key(notice: str) -> str:
     """Return a sentence that shows in ``overrides=`` the first key which a notice advises, and any that "and"
     joins to it. Return "" on the command line, or if the notice advises no key or says where it goes.
     """
-    if "overrides" in notice or "in a file" in notice:
+    if "overrides" in notice:
         return ""
     entries: list[str] = []
     for setting in _SETTING.finditer(notice):

@@ -253,7 +253,7 @@ def _generate_project(scenario: Path, flags: Sequence[str]) -> list[str]:
     """
     command = ["compose", os.path.join(".", scenario), f"--out={scenario.parent}", "--self-contained", *flags]
     done = subprocess.run(
-        [sys.executable, "-B", "-P", "-m", "vicinal._cli.entry_point", *command],
+        [sys.executable, "-B", "-P", "-m", "vicinal._cli.entry_point", *command, "--quiet"],
         stdin=subprocess.DEVNULL,
         capture_output=True,
         env=inherit_spelling() | {"PYTHONIOENCODING": "utf-8"},
@@ -261,7 +261,7 @@ def _generate_project(scenario: Path, flags: Sequence[str]) -> list[str]:
         errors="replace",
         check=False,
     )
-    lines = [line for line in done.stderr.splitlines() if not line.startswith("note: ")]  # given on loading
+    lines = done.stderr.splitlines()
     if done.returncode:
         raise UserError(re.sub(r"^(vicinal|error): ", "", "\n".join(lines), flags=re.MULTILINE))
     return [line.removeprefix("warning: ") for line in lines]

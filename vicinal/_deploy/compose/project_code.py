@@ -111,8 +111,7 @@ def _write_code(
         files = loaded._bundle.copied_files | bundle.copied_files
         # Only the module's names lead to the code within a library's wrapper, such as `np.vectorize`.
         reached = AgentCode(functions, [*classes.values(), *writer.values.values()])
-        included = set(loaded._bundle.paths.values())
-        notices = [x for f in reached.functions for x in surroundings.check_function(f, included)]
+        notices = _check_surroundings(reached, loaded._bundle)
         variables = imported | dict(_list_module_variables(reached, bundle))
         variables |= {f"{module}:{name}": value for name, value in writer.values.items()}
         all_files = files | {SECRET_VALUES_FILE: format_secret_values(secrets.values)}
@@ -124,13 +123,10 @@ def _write_code(
         if loaded._runs_function:
             _import_agent_through(module, renamed["mechanism"], writer)
 
-    if names := ", ".join(writer.written_variables):
-        notices.append(Notice("interpreted-input", f"{module}.py states the present value of {names}"))
-    code = b"\n".join(bundle.contents.values()).decode(errors="replace")
-    notices += surroundings.describe_lost_settings(bundle.imports, code)
-    # These texts are handed out anyway, so the scenario may repeat them.
-    secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
-    secrets.allow([*loaded._user_code_paths(), *(f"{module}:{name}" for name in writer.values)])
+    notices += _describe_written_code(module, writer, bundle)
+    _allow_handed_out_texts(
+        secrets, files, [*loaded._user_code_paths(), *(f"{module}:{x}" for x in writer.values)]
+    )
     project = ProjectCode(
         renamed,
         secrets,
@@ -139,6 +135,26 @@ def _write_code(
         list(dict.fromkeys(notices)),
     )
     return project, bundle
+
+
+def _check_surroundings(reached: AgentCode, bundle: UserCodeBundle) -> list[str]:
+    """Return notices on what the functions use outside the project, or refuse it."""
+    included = set(bundle.paths.values())
+    return [x for function in reached.functions for x in surroundings.check_function(function, included)]
+
+
+def _describe_written_code(module: str, writer: ModuleWriter, bundle: UserCodeBundle) -> Iterator[str]:
+    """Yield notices on how the project's code differs from the running program."""
+    if names := ", ".join(writer.written_variables):
+        yield Notice("interpreted-input", f"{module}.py states the present value of {names}")
+    code = b"\n".join(bundle.contents.values()).decode(errors="replace")
+    yield from surroundings.describe_lost_settings(bundle.imports, code)
+
+
+def _allow_handed_out_texts(secrets: SecretTexts, files: Mapping[str, bytes], paths: Sequence[str]) -> None:
+    """Let the scenario repeat the texts in the code and the names of its objects, which are public anyway."""
+    secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
+    secrets.allow(paths)
 
 
 def _assign_current_values(

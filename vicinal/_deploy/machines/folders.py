@@ -17,7 +17,8 @@ from vicinal._base.build import build_id
 from vicinal._base.system.portability import lock_file
 from vicinal._deploy.secrets_folder import SECRETS_FOLDER
 from vicinal._results.record.run_files.files import read_json
-from vicinal.broker import tls, topics
+from vicinal.broker import topics
+from vicinal.broker.transport import OutOfDateCertificate
 from vicinal.errors import UserError
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ def name_for_seed(file: str, seed: int | None) -> str:
 
 def explain_refusal(error: BaseException) -> str:
     """Return the message for a connection that the broker or this machine has refused."""
-    if tls.OUT_OF_DATE in str(error):
+    if any(isinstance(x, OutOfDateCertificate) for x in (error, error.__cause__)):
         return f"{error}; set the clock if that is wrong, or else renew the folders with `vicinal deploy`"
     return f"{error}; {STALE_COPY_ADVICE}"
 

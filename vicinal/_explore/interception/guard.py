@@ -15,6 +15,7 @@ from vicinal._explore.interception.threads import guard_thread_start
 
 if TYPE_CHECKING:
     from vicinal._explore.interception.socket_loop import SocketLoop
+    from vicinal._explore.scheduling.loop import OutsideKind
 
 _SOCKET = socket.socket
 _TRAFFIC_METHODS = (
@@ -49,19 +50,25 @@ class SocketGuard:
 def _build_methods() -> Iterator[tuple[type, str, object]]:
     yield _SOCKET, "__new__", staticmethod(_create_socket)
     # Some modules bind a socket during their import, to find out whether the system has IPv6.
-    yield _refuse(_SOCKET, "bind", "a socket that is not simulated (bind)")
+    yield _refuse(_SOCKET, "bind", "a socket that is not simulated (bind)", "real-socket")
     for name in _TRAFFIC_METHODS.split():
         if hasattr(_SOCKET, name):
-            yield _refuse(_SOCKET, name, f"a socket that is not simulated ({name})", during_imports=True)
+            yield _refuse(
+                _SOCKET, name, f"a socket that is not simulated ({name})", "real-socket", during_imports=True
+            )
     for name in _TLS_METHODS:
-        yield _refuse(SSLSocket, name, _WRAPPED_SOCKET, during_imports=True)
-    yield _refuse(SSLContext, "wrap_socket", _WRAPPED_SOCKET)
+        yield _refuse(SSLSocket, name, _WRAPPED_SOCKET, "tls-socket", during_imports=True)
+    yield _refuse(SSLContext, "wrap_socket", _WRAPPED_SOCKET, "tls-socket")
     yield SSLObject, "write", _split_tls_writes(SSLObject.write)
     yield Thread, "start", guard_thread_start(Thread.start)
     # Queues, events and futures wait here. The loop could never end the wait, since it has the same thread.
     waiting = "a thread that waits (in loop.run_in_executor)"
     yield _refuse(
-        Condition, "wait", waiting, only_if=lambda loop: loop.is_in_executor and loop is find_calling_agent()
+        Condition,
+        "wait",
+        waiting,
+        "executor",
+        only_if=lambda loop: loop.is_in_executor and loop is find_calling_agent(),
     )
 
 
@@ -94,6 +101,7 @@ def _refuse(
     owner: type,
     name: str,
     description: str,
+    kind: OutsideKind,
     *,
     during_imports: bool = False,
     only_if: Callable[[SocketLoop], bool] | None = None,
@@ -104,7 +112,7 @@ def _refuse(
     def guarded(self: object, /, *args: object, **kwargs: object) -> object:
         loop = find_responsible_agent(during_imports=during_imports)
         if loop is not None and (only_if is None or only_if(loop)):
-            loop.refuse(description)
+            loop.refuse(description, kind)
         return real(self, *args, **kwargs)
 
     return owner, name, guarded

@@ -12,7 +12,7 @@ from vicinal._explore.errors import is_verdict
 from vicinal._explore.interception.selector_internals import LoopWithoutSelector
 from vicinal._explore.interception.socket_table import SocketTable
 from vicinal._explore.scheduling.call_sites import locate_agent_code
-from vicinal._explore.scheduling.loop import CallbackHandle, OutsideSimulation, VirtualLoop
+from vicinal._explore.scheduling.loop import CallbackHandle, OutsideKind, OutsideSimulation, VirtualLoop
 from vicinal._explore.scheduling.running_thread import RUNNING
 from vicinal._explore.scheduling.spins import name_callback
 from vicinal._explore.setup import notice_once
@@ -80,9 +80,9 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         self.mark_closed()
         self.sockets.close_all(crashed=True)  # those that `finally` blocks have opened
 
-    def refuse(self, description: str) -> NoReturn:
+    def refuse(self, description: str, kind: OutsideKind = "other") -> NoReturn:
         """Stop the agent, because it uses something that is not simulated."""
-        self.interrupt(OutsideSimulation(description + locate_agent_code()))
+        self.interrupt(OutsideSimulation(description, kind))
 
     def report_thread(self) -> None:
         """Give a notice, because the agent has started a thread."""
@@ -146,7 +146,7 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
             self._watchers[descriptor, writing] = handle
             self.poll_soon(descriptor)
         elif self.sockets.is_real(descriptor):
-            self.refuse("a socket or file that is not simulated (loop.add_reader or add_writer)")
+            self.refuse("a socket or file that is not simulated (loop.add_reader or add_writer)", "socket")
         return handle
 
     def unwatch(self, file: int | socket.socket, *, writing: bool) -> bool:
@@ -263,9 +263,9 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
     def _require_simulated(self, host: object, options: dict[str, Any]) -> None:
         """Refuse now what asyncio would only try in a callback, where the user's line is not known."""
         if _is_ipv6(host):
-            self.refuse(_IPV6)
+            self.refuse(_IPV6, "socket")
         if options.get("sock") is not None and self.sockets.is_real(options["sock"].fileno()):
-            self.refuse("a socket that is not simulated (sock=)")
+            self.refuse("a socket that is not simulated (sock=)", "real-socket")
 
     def _create_protocol(self, factory: Callable[[], object]) -> object:
         try:
@@ -299,7 +299,7 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> CallbackHandle:
         if not self._is_running_here():
-            self.refuse("a thread (loop.call_soon_threadsafe)")
+            self.refuse("a thread (loop.call_soon_threadsafe)", "system")
         return self.call_soon(callback, *args, context=context)
 
     def add_signal_handler(self, sig: int, callback: object, *args: object) -> None:

@@ -57,7 +57,7 @@ class SocketTable:
     ) -> SimulatedSocket | None:
         """Return the result of ``socket.socket``, or None if such a socket is not simulated."""
         if fileno in self.open:
-            self.loop.refuse("a socket's file descriptor (fileno=)")
+            self.loop.refuse("a socket's file descriptor (fileno=)", "socket")
         if family == socket.AF_INET6:  # libraries that try it fall back to IPv4
             raise OSError(errno.EAFNOSUPPORT, "IPv6 is not simulated; configure the library for IPv4")
         is_unix = RUNNING.thread is not None and family == getattr(socket, "AF_UNIX", None)

@@ -94,7 +94,7 @@ class SimulatedSocket(_BaseSocket):
         return -1 if self._closed else self._descriptor
 
     def dup(self) -> NoReturn:
-        self._table.loop.refuse("a socket's file descriptor (dup or detach)")
+        self._table.loop.refuse("a socket's file descriptor (dup or detach)", "socket")
 
     detach = dup
 
@@ -201,7 +201,7 @@ class SimulatedSocket(_BaseSocket):
             if flags & _DONT_WAIT or not self.getblocking():
                 raise _error(errno.EWOULDBLOCK)
             if RUNNING.thread is None:
-                self._table.loop.refuse("a socket that blocks")
+                self._table.loop.refuse("a socket that blocks", "socket")
             self._wait(RUNNING.thread, writing=writing)
 
     def _wait(self, thread: ProgramThread, *, writing: bool) -> None:

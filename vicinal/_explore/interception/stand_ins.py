@@ -188,7 +188,7 @@ def _sleep(real_sleep: Callable[[float], None], sources: AgentSources, seconds: 
         sources.slept += seconds
         return
     if sources.loop.is_audited or sources.loop.is_in_executor:
-        sources.loop.refuse("time.sleep")
+        sources.loop.refuse("time.sleep", "sleep")
     sources.loop.notice_once(
         f"an agent calls time.sleep{locate_agent_code()}, which holds up the search in real time, and is "
         "refused in an audited run; use asyncio.sleep, or replace that part"

@@ -226,7 +226,7 @@ class LoopPolicy:
 
     def set_event_loop(self, loop: object) -> None:
         if not isinstance(loop, ProgramLoop | None):
-            self._program.loop.refuse(f"an event loop from {type(loop).__module__}")
+            self._program.loop.refuse(f"an event loop from {type(loop).__module__}", "event-loop")
         self._loops[RUNNING.thread] = loop
 
     def get_event_loop(self) -> object:

@@ -19,7 +19,7 @@ from vicinal._explore.programs.leftovers import list_holders
 from vicinal._explore.programs.process import Process
 from vicinal._explore.programs.signals import SIGNAL_STATUS, OwnInterrupt, Signals
 from vicinal._explore.programs.threads import Killed, Lock, ProgramThread
-from vicinal._explore.scheduling.loop import OutsideSimulation, Spinning
+from vicinal._explore.scheduling.loop import OutsideKind, OutsideSimulation, Spinning
 from vicinal._explore.scheduling.running_thread import RUNNING
 from vicinal._explore.setup import notice_once
 from vicinal.errors import VicinalError
@@ -46,17 +46,18 @@ _ADVICE_ON_SPINS = (
 )
 _OVERSLEEPS = "an event loop sleeps although another thread has given it work; use loop.call_soon_threadsafe"
 # How the description of a refusal begins -> what to do
-_REMEDIES = {
+_KEPT_CLOCK = f"if a class or a default argument has kept this clock, {_FRESH}; otherwise {_FAKE}"
+_REMEDIES: dict[OutsideKind, str] = {
     "multiprocessing": "let threads stand in, with mock.patch.multiple("
     '"multiprocessing", Process=threading.Thread, Queue=queue.Queue) around the search',
-    "an RLock": _FRESH,
-    "a threading.local": _FRESH,
-    "a thread that a library": "import that library before the search, or name it in `fresh`",
-    "a wait for a thread": "wait in the program, or poll with asyncio.sleep",
-    "a socket that is not simulated": f"if it was opened before the program or by an import, {_FRESH}",
-    "a socket with TLS": "only TLS to mqtt_broker is skipped, so turn it off for this connection",
-    "an event loop": "patch the function that makes it with asyncio.run or asyncio.new_event_loop",
-    "time.": f"if a class or a default argument has kept this clock, {_FRESH}; otherwise {_FAKE}",
+    "shared-object": _FRESH,
+    "import-thread": "import that library before the search, or name it in `fresh`",
+    "thread-wait": "wait in the program, or poll with asyncio.sleep",
+    "real-socket": f"if it was opened before the program or by an import, {_FRESH}",
+    "tls-socket": "only TLS to mqtt_broker is skipped, so turn it off for this connection",
+    "event-loop": "patch the function that makes it with asyncio.run or asyncio.new_event_loop",
+    "clock": _KEPT_CLOCK,
+    "sleep": _KEPT_CLOCK,
 }
 
 
@@ -156,7 +157,7 @@ class Program:
     def check_before_waiting(self, thread: ProgramThread) -> None:
         watch = Host.current and Host.current.old_objects
         if watch and (shared := watch.find_shared_object(is_main=thread is self.main)):
-            self.loop.refuse(shared)
+            self.loop.refuse(shared, "shared-object")
 
     def check_after_step(self, thread: ProgramThread, *, has_finished: bool) -> None:
         if has_finished:
@@ -243,7 +244,7 @@ class Program:
     def advise(self, error: BaseException) -> str:
         """Return what a failure or a refusal with this exception should add."""
         if isinstance(error, OutsideSimulation):
-            return next((text for start, text in _REMEDIES.items() if str(error).startswith(start)), _FAKE)
+            return _REMEDIES.get(error.kind, _FAKE)
         if isinstance(error, Spinning):
             return _ADVICE_ON_SPINS
         is_exit = self.exit.done() and not self.exit.cancelled() and error is self.exit.result()

@@ -71,7 +71,9 @@ def _in_program(real: Any, simulated: Callable[..., object], *, during_imports: 
 
 
 def _refuse(description: str, thread: ProgramThread, /, *args: object, **kwargs: object) -> NoReturn:
-    thread.loop.refuse("multiprocessing" if is_called_through(["multiprocessing"]) else description)
+    if is_called_through(["multiprocessing"]):
+        thread.loop.refuse("multiprocessing", "multiprocessing")
+    thread.loop.refuse(description, "system")
 
 
 def _refuse_command(
@@ -85,7 +87,7 @@ def _refuse_command(
 
 def _start(creator: ProgramThread, public: threading.Thread) -> None:
     if creator.program.process.is_in_outside_code():
-        creator.loop.refuse("a thread that a library starts during its import")
+        creator.loop.refuse("a thread that a library starts during its import", "import-thread")
     if public.ident is not None:
         raise RuntimeError("threads can only be started once")
     vars(public)[_THREAD_KEY] = creator.program.start_thread(public, public.run)
@@ -185,7 +187,7 @@ def _check_loop_factory(real: Callable[..., object]) -> object:
     ) -> None:
         module = getattr(loop_factory, "__module__", "asyncio")
         if module.partition(".")[0] != "asyncio":
-            thread.loop.refuse(f"an event loop from {module}")
+            thread.loop.refuse(f"an event loop from {module}", "event-loop")
         real(runner, **options)
 
     return _in_program(real, initialise)

@@ -276,5 +276,5 @@ class Lock:
     def _wait_outside_program(self, timeout: float) -> bool:
         loop = find_running_loop()
         if isinstance(loop, SocketLoop) and loop.program is not None:
-            loop.refuse("a wait for a thread in the agent's own coroutine")
+            loop.refuse("a wait for a thread in the agent's own coroutine", "thread-wait")
         return self._real.acquire(True, timeout)

@@ -10,15 +10,14 @@ import sys
 import time
 from collections.abc import Callable
 from types import FrameType, ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal._explore.scheduling.call_sites import (
     is_called_through,
     list_calling_modules,
-    locate_agent_code,
     read_argument,
 )
-from vicinal._explore.scheduling.loop import OutsideSimulation
+from vicinal._explore.scheduling.loop import OutsideKind, OutsideSimulation
 from vicinal._explore.scheduling.running_thread import RUNNING
 from vicinal.node._async import condition_checker
 
@@ -26,18 +25,32 @@ if TYPE_CHECKING:
     from vicinal._explore.scheduling.loop import VirtualLoop
     from vicinal._explore.setup import Setup
 
+
+class OutsideUse(NamedTuple):
+    """Something that the seed does not control."""
+
+    description: str
+    kind: OutsideKind = "other"
+
+
 _CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
-# (module, function) -> its description. The keys name the modules that implement the functions in C.
+_THREAD = OutsideUse("a thread", "system")
+_SUBPROCESS = OutsideUse("a subprocess", "system")
+# The keys name the modules that implement the functions in C.
 _FUNCTIONS = {
-    **{(time.__name__, name): f"time.{name}" for clock in _CLOCKS for name in (clock, f"{clock}_ns")},
-    (time.__name__, "sleep"): "time.sleep",
-    (os.name, "urandom"): "os.urandom",
-    (os.name, "getrandom"): "os.getrandom",
-    ("_thread", "start_new_thread"): "a thread",
-    ("_thread", "start_joinable_thread"): "a thread",
-    ("_posixsubprocess", "fork_exec"): "a subprocess",
-    (os.name, "posix_spawn"): "a subprocess",
-    (os.name, "system"): "a subprocess",
+    **{
+        (time.__name__, x): OutsideUse(f"time.{x}", "clock")
+        for clock in _CLOCKS
+        for x in (clock, f"{clock}_ns")
+    },
+    (time.__name__, "sleep"): OutsideUse("time.sleep", "sleep"),
+    (os.name, "urandom"): OutsideUse("os.urandom"),
+    (os.name, "getrandom"): OutsideUse("os.getrandom"),
+    ("_thread", "start_new_thread"): _THREAD,
+    ("_thread", "start_joinable_thread"): _THREAD,
+    ("_posixsubprocess", "fork_exec"): _SUBPROCESS,
+    (os.name, "posix_spawn"): _SUBPROCESS,
+    (os.name, "system"): _SUBPROCESS,
 }
 _SOCKET = socket.socket  # a test may put a mock in its place
 _SEED_CODE = random.Random.seed.__code__
@@ -65,13 +78,13 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
     def profile(frame: FrameType, event: str, function: Any) -> None:
         if event == "c_call":
-            description = describe_builtin_call(function)
+            use = describe_builtin_call(function)
         elif event == "call" and frame.f_code.co_name in ("seed", "as_completed"):
-            description = _describe_python_call(frame)
+            use = _describe_python_call(frame)
         else:
             return
-        if description is not None and loop.error is None and not _is_exempt(description, loop):
-            loop.error = OutsideSimulation(description + locate_agent_code())
+        if use is not None and loop.error is None and not _is_exempt(use, loop):
+            loop.error = OutsideSimulation(*use)
 
     previous = sys.getprofile()
     if not can_audit():
@@ -85,33 +98,34 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
         loop.is_audited = False
 
 
-def _is_exempt(description: str, loop: VirtualLoop) -> bool:
+def _is_exempt(use: OutsideUse, loop: VirtualLoop) -> bool:
     """Return whether the caller may make this call. Under ``intercept``, conditions keep the real sockets."""
-    if description == "a socket" and hasattr(loop, "sockets") and _CONDITIONS in list_calling_modules():
+    if use.kind == "socket" and hasattr(loop, "sockets") and _CONDITIONS in list_calling_modules():
         return True
-    if RUNNING.thread is not None and description.endswith(_DATES):
+    if RUNNING.thread is not None and use.description.endswith(_DATES):
         return True
     return is_called_through(EXEMPT_PACKAGES)
 
 
-def describe_builtin_call(function: Any) -> str | None:
+def describe_builtin_call(function: Any) -> OutsideUse | None:
     """Name what a built-in function uses that the seed does not control, or return None."""
     owner = getattr(function, "__self__", None)
     if type(owner) is ModuleType:
         return _FUNCTIONS.get((owner.__name__, function.__name__))
     if owner is _GLOBAL_GENERATOR:
-        return "the global generator of `random`"
+        return OutsideUse("the global generator of `random`")
     if isinstance(owner, type) and issubclass(owner, datetime.date):
         name = function.__name__
-        return f"{owner.__name__}.{name}" if name in ("now", "utcnow", "today") else None
-    return "a socket" if isinstance(owner, _SOCKET) else None
+        return OutsideUse(f"{owner.__name__}.{name}") if name in ("now", "utcnow", "today") else None
+    return OutsideUse("a socket", "socket") if isinstance(owner, _SOCKET) else None
 
 
-def _describe_python_call(frame: FrameType) -> str | None:
+def _describe_python_call(frame: FrameType) -> OutsideUse | None:
     if frame.f_code is _SEED_CODE and read_argument(frame, "a") is None:
-        return "a random generator without a seed"
+        return OutsideUse("a random generator without a seed")
     if frame.f_code is asyncio.as_completed.__code__:
         awaited = read_argument(frame, "fs")
         if isinstance(awaited, list | tuple | set) and sum(map(inspect.iscoroutine, awaited)) > 1:
-            return "asyncio.as_completed on coroutines, which start in arbitrary order unless they are tasks"
+            text = "asyncio.as_completed on coroutines, which start in arbitrary order unless they are tasks"
+            return OutsideUse(text, "task-order")
     return None

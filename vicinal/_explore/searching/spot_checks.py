@@ -106,10 +106,10 @@ class SpotCheck:
                     "Files outlast a run, so an agent that reads them sees earlier runs, which can hide a "
                     "bug. Keep what must survive a crash in node.store",
                 )
-        elif description := describe_builtin_call(function):
+        elif use := describe_builtin_call(function):
             self._notice(
-                description,
-                f"uses {description} in some runs",
+                use.description,
+                f"uses {use.description} in some runs",
                 "The simulation does not control that, so a deadline may never come, or a failure not "
                 "replay. Use node.time() and node.random",
             )

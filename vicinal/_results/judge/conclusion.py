@@ -154,6 +154,5 @@ def _reads_record(loaded: LoadedScenario, result: Result) -> bool:
 
 
 def list_outcome_notes(result: Result) -> list[str]:
-    """Return the notes among the lines in which a mechanism sums up its outcome."""
-    summary = result.numbers.get("outcome_summary", ())
-    return [Notice("mechanism-caveat", x.removeprefix("note: ")) for x in summary if x.startswith("note: ")]
+    """Return the notes that a mechanism adds to the summary of its outcome."""
+    return [Notice("mechanism-caveat", note) for note in result.numbers.get("outcome_notes", ())]

@@ -79,10 +79,12 @@ def as_new_finding(check: Check) -> Check:
     limit = "" if check.flaw or check.tolerance is None else f"above the tolerance {check.tolerance:.3g}"
     reason = f"{NEW_FINDING}: {'; '.join(filter(None, (check.flaw, limit, check.reason)))}"
     return replace(
-        check, verdict="shown", tolerance=None, reason=reason, flaw=None, value=check.text, statement=reason
+        check,
+        verdict="shown",
+        tolerance=None,
+        reason=reason,
+        flaw=None,
+        value=check.text,
+        statement=reason,
+        _is_new_finding=True,
     )
-
-
-def is_new_finding(check: Check) -> bool:
-    """Return whether ``as_new_finding`` has made a check."""
-    return check.verdict == "shown" and check.reason.startswith(NEW_FINDING)

@@ -89,6 +89,11 @@ def summarise_stored_verdict(stored: Mapping[str, Any]) -> VerdictSummary:
     return _summarise_pass(stored["laws"], gaps)
 
 
+def is_infeasible(result: Result) -> bool:
+    """Return whether a run has failed because its problem has no solution."""
+    return not result.passed and isinstance(result.numbers.get("infeasible"), str)
+
+
 def describe_failure(result: Result) -> str:
     """Return why a run has failed. A wrong answer comes first."""
     if isinstance(reason := result.numbers.get("infeasible"), str):

@@ -106,6 +106,7 @@ class FigurePanel:
         from_record: whether it shows recorded values although its x axis is not the course of the run.
         of_agents: False for the world's measurements, which no sample of agents limits.
         thinnings: what its curves leave out.
+        titles_sample: whether its title says how many agents were recorded, if not all were.
     """
 
     title: str
@@ -117,6 +118,7 @@ class FigurePanel:
     from_record: bool = False
     of_agents: bool = True
     thinnings: Sequence[Thinning] = ()
+    titles_sample: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -527,7 +529,7 @@ def _draw_panels(
             axes.set_title(panel.title, parse_math=False)
         if not panel.rounds:
             note_thinning(axes, panel.thinnings)
-        is_in_title = titles and len(runs) == 1 and " agents are recorded)" in panel.title
+        is_in_title = titles and panel.titles_sample
         if (panel.rounds or panel.from_record) and panel.of_agents and not is_in_title:
             _label_sample(axes.yaxis if panel.curves else axes.xaxis, runs)
     _draw_horizontal_axes(all_axes, panels, runs)
@@ -669,7 +671,9 @@ def _convergence_panel(runs: Sequence[PlottedRun], scale: str, *, in_rounds: boo
     needs_title = run.partial_recording_suffix or list_period_charts(run)
     title = f"Convergence{run.partial_recording_suffix}" if needs_title else ""
     draw = partial(convergence.draw_convergence, in_rounds=in_rounds)
-    return FigurePanel(title, _TALL, True, lambda axes, inches: draw(axes, run, inches, scale))
+    return FigurePanel(
+        title, _TALL, True, lambda axes, inches: draw(axes, run, inches, scale), titles_sample=True
+    )
 
 
 def _messages_panel(runs: Sequence[PlottedRun], scale: str) -> FigurePanel:
@@ -773,8 +777,9 @@ def _outcome_panels(runs: Sequence[PlottedRun], name: str, agents: Sequence[str]
 
 def _panel(runs: Sequence[PlottedRun], run_series: list[QuantitySeries], scale: str) -> FigurePanel:
     first = run_series[0]
+    titles_sample = len(runs) == 1 and first.of == "agent"
     if len(runs) == 1:
-        title = first.title + (runs[0].partial_recording_suffix if first.of == "agent" else "")
+        title = first.title + (runs[0].partial_recording_suffix if titles_sample else "")
         title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
     else:
         title = describe_run_line(run_series, "median and range")
@@ -786,7 +791,15 @@ def _panel(runs: Sequence[PlottedRun], run_series: list[QuantitySeries], scale: 
             lines.draw_series_comparison(axes, run_series, inches, scale)
 
     thinnings = [series.thinning for series in run_series]
-    return FigurePanel(title, _FLAT, True, draw, of_agents=first.of != "world", thinnings=thinnings)
+    return FigurePanel(
+        title,
+        _FLAT,
+        True,
+        draw,
+        of_agents=first.of != "world",
+        thinnings=thinnings,
+        titles_sample=titles_sample,
+    )
 
 
 def _series(run: PlottedRun, name: str, agents: Sequence[str]) -> list[QuantitySeries]:

@@ -9,7 +9,7 @@ import numpy as np
 
 from vicinal._base.notice import case_of
 from vicinal._base.spelling import format_count
-from vicinal._results.judge.verdict_summary import summarise_verdict
+from vicinal._results.judge.verdict_summary import is_infeasible, summarise_verdict
 from vicinal._show.declared_tables import list_tables_after_outcome
 from vicinal._show.figures.thinning import find_gaps
 from vicinal._show.outcome_summary import summarise_amounts
@@ -56,7 +56,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         "state": verdict.state,
         "details": verdict.details,
         "notices": _list_notices(result, verdict.details),
-        "converged": result.passed or isinstance(result.numbers.get("infeasible"), str),
+        "converged": result.passed or is_infeasible(result),
         "text": result.verdict,
         "summary": [*table.common, *_world_line(result)]
         if lines is None

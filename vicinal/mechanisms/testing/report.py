@@ -1,10 +1,9 @@
 """The results of conformance checks: one finding per check, with its value, limit and reason."""
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from vicinal.errors import VicinalError
-from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 
 # Maps a check's name in ``Finding.law`` to a more descriptive label for printing.
 _PRINTED_LABELS = {
@@ -50,6 +49,8 @@ class Finding:
     number: float | None
     allowed: float
     reason: str
+    # Whether the number rests on too little to count as a pass.
+    _has_gap: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
     @property
     def broken(self) -> bool:
@@ -57,7 +58,7 @@ class Finding:
         return self.number is not None and not self.number <= self.allowed
 
     def __str__(self) -> str:
-        if self.number is None or (self.reason.startswith(NOT_CHECKED) and not self.broken):
+        if self.number is None or (self._has_gap and not self.broken):
             return f"   --    {_label_from_finding_name(self.law):<24} {'':24} {self.reason}"
         mark, sign = (" BROKEN ", ">") if self.broken else (" holds  ", "<=")
         measured = f"{self.number:>12.6g} {sign:>2} {self.allowed:<8.6g}"

@@ -33,7 +33,8 @@ export function showVerdict(box, sketch) {
   }[state] ?? sketch.verdict?.details;
   box.className = `card verdict ${state}`;
   box.querySelector(".sign").textContent = sign;
-  box.querySelector("h2").textContent = said?.startsWith("infeasible: ") ? `The problem is ${said}` : said ? `${title}: ${said}` : title;
+  const isInfeasible = state === "broken" && sketch.verdict.converged;
+  box.querySelector("h2").textContent = isInfeasible ? `The problem is ${said}` : said ? `${title}: ${said}` : title;
   const { summary = [], notices = [], checks = [], groups = [] } = sketch.verdict ?? {};
   const lines = sketch.seeds ? [sketch.seeds, ...summary] : summary;
   box.querySelector(".summary").replaceChildren(...lines.map((line) => element("li", line)));

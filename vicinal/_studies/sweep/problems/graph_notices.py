@@ -26,11 +26,14 @@ def _read_row_entry(row: Mapping[str, Any]) -> list[Notice]:
     return [Notice(name, text) for name, text in row.get(GRAPH_NOTICES_KEY, ())]
 
 
-def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Iterator[str]:
+def summarise_graph_notices(
+    rows: Sequence[tuple[str, Mapping[str, Any]]], *, is_by_seed: bool
+) -> Iterator[str]:
     """Yield the first notice of each kind. It names its graphs, unless it is the same for all.
 
     Args:
         rows: each row, after the text of ``describe_draw`` for its graph.
+        is_by_seed: whether the graphs differ only in their seeds.
     """
     labels = dict.fromkeys(label for label, _ in rows)
     kinds: dict[object, dict[str, set[str]]] = {}
@@ -44,17 +47,17 @@ def summarise_graph_notices(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> It
             continue
         first = next(iter(by_notice))
         affected = set().union(*by_notice.values())
-        names = _name_graphs([label for label in labels if label in affected])
+        names = _name_graphs([label for label in labels if label in affected], is_by_seed=is_by_seed)
         yield reword(
             first,
             f"in {len(affected)} of {format_count(len(labels), 'graph')} ({names}): {_drop_path(first)}",
         )
 
 
-def _name_graphs(labels: Sequence[str]) -> str:
+def _name_graphs(labels: Sequence[str], *, is_by_seed: bool) -> str:
     if len(labels) == 1:
         return labels[0]
-    if labels[0].startswith("seed "):
+    if is_by_seed:
         return f"seeds {format_name_list([x.removeprefix('seed ') for x in labels])}, as in the first"
     return f"{format_name_list([x.replace(', ', ' ') for x in labels])}, as in the first"
 

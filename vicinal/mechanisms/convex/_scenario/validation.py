@@ -8,7 +8,14 @@ import numpy as np
 
 from vicinal._base.annotations import read_signature
 from vicinal._base.spelling import format_count
-from vicinal.interface.errors import Invalid, format_for_error, format_got, format_name_list, invalid
+from vicinal.interface.errors import (
+    Invalid,
+    format_for_error,
+    format_got,
+    format_name_list,
+    invalid,
+    unknown_agent,
+)
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS, Profile
@@ -72,11 +79,8 @@ def check_agent_names(key: str, names: Iterable[str], agents: Collection[str]) -
     """Reject names that are not agents."""
     for name in names:
         if name not in agents:
-            raise invalid(
-                key,
-                f"{format_for_error(name)} is not a node of the graph",
-                f"one of {format_name_list(sorted(agents))}{did_you_mean(name, agents)}",
-            )
+            got = f"{format_for_error(name)} is not a node of the graph"
+            raise Invalid(unknown_agent(key, name, sorted(agents), got))
 
 
 def read_limit_coefficients(table: ScenarioTable, agents: Collection[str]) -> dict[str, float]:

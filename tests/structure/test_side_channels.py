@@ -1,0 +1,120 @@
+"""Facts travel in fields and classes, not in the wording of a message or in a graph's own attributes."""
+
+import ast
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+# These read or copy the attributes of a user's graph.
+COPY_GRAPH_ATTRIBUTES = {
+    "graph_attributes.py",
+    "given_graph.py",
+    "library_types.py",
+    "builders.py",
+    "spelling.py",
+}
+# File -> why it has nothing but the words.
+MAY_READ_WORDS = {
+    "broker/aiomqtt_client.py": "the message is paho's",
+    "node/_async/conditions.py": "the message is pytest's",
+    "vicinal/runner/_pytest_plugin/pytest_unchecked.py": "the line is the user's",
+    "vicinal/_results/record/run_files/stored_notices.py": "earlier versions have stored only the text",
+    "vicinal/mechanisms/convex/mechanism.py": "version 0.20 has stored only the text",
+    "vicinal/runner/_async_runs/broken_condition.py": "a run stores a condition's flaw as text",
+    "node/_user_code/own_variables/places.py": "it is the name of an owner",
+    "node/_user_code/own_variables/settled.py": "it is the name of an owner",
+    "vicinal/mechanisms/testing/report.py": "it is the name of a check",
+    "vicinal/_show/result_table.py": "it is the heading of a column",
+    "topologies/_graphs/agent_names.py": "it edits the sentence",
+    "topologies/_loading/function_inputs.py": "it edits the sentence",
+    "topologies/_loading/validation_errors.py": "it edits the sentence",
+}
+_PROSE = re.compile(r"[a-z]{2}:? | [a-z(]{2}")
+
+
+@cache
+def parse_source():
+    files = {
+        path.resolve()
+        for folder in ("broker", "node", "topologies", "vicinal")
+        for path in (ROOT / folder).rglob("*.py")
+    }
+    return {
+        path.relative_to(ROOT.resolve()).as_posix(): ast.parse(path.read_bytes()) for path in sorted(files)
+    }
+
+
+def uses_graph_attributes(tree):
+    """Return whether code touches ``graph.graph``, where a name such as ``graph`` holds a graph."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Attribute(attr="graph", value=ast.Name(id="graph") | ast.Attribute(attr="graph")):
+                return True
+            case ast.Subscript(value=ast.Attribute(attr="graph"), slice=ast.Constant(value=str())):
+                return True
+    return False
+
+
+def list_sought_texts(tree):
+    """Yield the literals that code looks for within another text."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Compare(left=sought, ops=[ast.In() | ast.NotIn()]):
+                pass
+            case ast.Call(func=ast.Attribute(attr="startswith" | "endswith" | "search"), args=[sought, *_]):
+                pass
+            case _:
+                continue
+        yield from (x for x in ast.walk(sought) if isinstance(x, ast.Constant) and isinstance(x.value, str))
+
+
+def find_decisions_by_wording(trees):
+    """Return file -> the phrases that it looks for, and that the source also writes.
+
+    That leaves out the messages of Python and of libraries, which often have nothing else to go by.
+    """
+    sought = {
+        file: [x for x in list_sought_texts(tree) if _PROSE.search(x.value)] for file, tree in trees.items()
+    }
+    unwritten = {x for literals in sought.values() for x in literals}
+    written = []
+    for tree in trees.values():
+        for node in ast.walk(tree):  # a statement comes before its parts
+            if isinstance(node, ast.Expr):
+                unwritten.add(node.value)  # such as a docstring
+            elif isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in unwritten:
+                written.append(node.value)
+    text = "\0".join(written)
+    found = {file: [x.value for x in literals if x.value in text] for file, literals in sought.items()}
+    return {file: phrases for file, phrases in found.items() if phrases}
+
+
+@pytest.mark.extended("parses the whole source")
+def test_only_the_users_own_attributes_are_in_a_graph():
+    users = {Path(file).name for file, tree in parse_source().items() if uses_graph_attributes(tree)}
+    assert users <= COPY_GRAPH_ATTRIBUTES
+
+
+@pytest.mark.extended("parses the whole source")
+def test_no_code_decides_by_the_wording_of_a_message():
+    found = find_decisions_by_wording(parse_source())
+    assert {file: x for file, x in found.items() if file not in MAY_READ_WORDS} == {}
+
+
+@pytest.mark.parametrize(
+    "code", ['graph.graph["notes"] = ()', "loaded.graph.graph.get(KEY)", 'g.graph["nodes"]']
+)
+def test_a_note_in_a_graph_is_found(code):
+    assert uses_graph_attributes(ast.parse(code))
+
+
+@pytest.mark.parametrize(
+    "test", ['"too few" in text', 'text.startswith(("x", "too few"))', 're.search("too few", text)']
+)
+def test_a_decision_by_our_own_wording_is_found(test):
+    reader, writer = ast.parse(f"if {test}: pass"), ast.parse('error = f"too few agents: {count}"')
+    assert find_decisions_by_wording({"reader": reader, "writer": writer}) == {"reader": ["too few"]}
+    assert find_decisions_by_wording({"reader": reader}) == {}
