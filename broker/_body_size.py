@@ -14,7 +14,6 @@ _NIL_BYTES = 1
 FLOAT_BYTES = 9
 # MessagePack's header of a tuple or a dict with up to so many items is one byte.
 SHORT_ITEMS = 15
-SHORT_HEADER_BYTES = 1
 _FIXED_EXT_SIZES = (1, 2, 4, 8, 16)  # the header of an extension value of such a size has two bytes
 # Arrays are looked for in containers of up to this many items. Visiting long lists of numbers would be slow.
 _MAX_VISITED_ITEMS = 256
@@ -44,21 +43,18 @@ def measure_body(body: object, wire: codec.WireFormat) -> int:
 
 
 def measure_integer(value: int) -> int:
-    """Return the encoded size of an integer that fits into 64 bits."""
+    """Return the encoded size of an integer."""
     if -32 <= value < 1 << 7:
         return 1
     bits = value.bit_length() if value > 0 else (~value).bit_length() + 1
+    if bits > 64:
+        return len(codec.pack(value, typed_arrays=True))
     return 2 if bits <= 8 else 3 if bits <= 16 else 5 if bits <= 32 else 9
-
-
-def measure_ascii(length: int) -> int:
-    """Return the encoded size of a text with so many ASCII characters."""
-    return length + (1 if length < 1 << 5 else 2 if length < 1 << 8 else 3 if length < 1 << 16 else 5)
 
 
 def measure_header(items: int) -> int:
     """Return the encoded size of a tuple or a dict with so many items, without the items."""
-    return SHORT_HEADER_BYTES if items <= SHORT_ITEMS else 3 if items < 1 << 16 else 5
+    return 1 if items <= SHORT_ITEMS else 3 if items < 1 << 16 else 5
 
 
 @lru_cache(maxsize=256)

@@ -1,6 +1,5 @@
 """Watch the floats that a user's function sends for signs of divergence which deserve only a notice."""
 
-import re
 from collections.abc import Iterable
 from math import inf
 from typing import Any
@@ -8,18 +7,25 @@ from typing import Any
 import numpy as np
 
 from vicinal._base.notice import Notice
-from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
-from vicinal.node._values.divergence import HUGE_FLOAT, has_infinity
+from vicinal.node._values.divergence import HUGE_FLOAT
 
 # Smaller floats need no attention. Even a number that is cubed in each round shows twice above this limit.
 ORDINARY_LIMIT = 2.0**97
-# The last byte of a float64 has its sign and seven bits of its exponent, which are 0x46 at that limit.
-_MARK_LARGE_EXPONENTS = bytes(byte & 0x7F >= 0x46 for byte in range(256))
-_SMALL_ARRAY_SIZE = 1000  # up to about this size, reading those bytes is faster than calling NumPy
-# How MessagePack begins a float beyond that limit. Other bytes may look alike, and in long messages many do.
-_find_large_float = re.compile(rb"\xcb[\x46-\x7f\xc6-\xff]").search
-_MAX_SEARCHED_BYTES = 1000
+# The same limit for each size of float, in bytes. The short ones are just below ``divergence._HUGE``.
+_LIMITS = {8: ORDINARY_LIMIT, 4: 2.0**39, 2: 2.0**7}
+_SMALL_ARRAY_SIZE = 1000  # up to about this size, reading bytes is faster than calling NumPy
+
+
+def _mark_large_exponents(size: int) -> bytes:
+    """Return a table from the last byte of a float, which holds its sign and the top of its exponent, to
+    whether it is beyond the limit.
+    """
+    at_limit = np.array(_LIMITS[size], f"<f{size}").tobytes()[-1]
+    return bytes(byte & 0x7F >= at_limit for byte in range(256))
+
+
+_MARKS = {size: _mark_large_exponents(size) for size in _LIMITS}
 
 
 def describe_divergence(peak: float | None = None, agent: str = "an agent") -> Notice:
@@ -32,13 +38,16 @@ def describe_divergence(peak: float | None = None, agent: str = "an agent") -> N
     return Notice("divergence", text)
 
 
-def is_ordinary_array(array: Any) -> bool:
-    """Return whether an array is of float64, and all its entries are within ``ORDINARY_LIMIT``."""
-    if array.dtype is not FLOAT64:
-        return False
-    if array.size <= _SMALL_ARRAY_SIZE:
-        return 1 not in array.tobytes()[7::8].translate(_MARK_LARGE_EXPONENTS)
-    return bool(array.min() > -ORDINARY_LIMIT and array.max() < ORDINARY_LIMIT)
+def is_ordinary(numbers: Any) -> bool:
+    """Return whether a little-endian array, or a NumPy scalar, is far from diverging. NaN is not."""
+    if numbers.dtype is FLOAT64 and numbers.size <= _SMALL_ARRAY_SIZE:
+        return 1 not in numbers.tobytes()[7::8].translate(_MARKS[8])
+    if numbers.dtype.kind != "f":
+        return True
+    size = numbers.itemsize
+    if numbers.size <= _SMALL_ARRAY_SIZE:
+        return 1 not in numbers.tobytes()[size - 1 :: size].translate(_MARKS[size])
+    return bool(numbers.min() > -_LIMITS[size] and numbers.max() < _LIMITS[size])
 
 
 class SentFloats:
@@ -53,47 +62,19 @@ class SentFloats:
         self.has_infinity = False
         self.peak: float | None = None
         self._largest = ORDINARY_LIMIT
-        self._largest_before_message = ORDINARY_LIMIT
         self._rises = 0
 
-    def add_scalars(self, scalars: Iterable[Any]) -> bool:
-        """Take in some parts of a message, and return whether one is infinite."""
-        is_infinite = False
-        for x in scalars:
-            if isinstance(x, float) and abs(x) > self._largest:
-                if abs(x) == inf:
-                    is_infinite = True
-                else:
-                    self._largest = float(abs(x))
-        return is_infinite
-
-    def add_part(self, part: Any) -> bool:
-        """Take in a scalar or an array of a message, and return whether it holds infinity."""
-        if isinstance(part, float):
-            return self.add_scalars((part,))
-        if isinstance(part, np.ndarray) and part.dtype is FLOAT64:  # no other type can be huge
-            if is_ordinary_array(part):
-                return False
-            self._largest = float(np.abs(part[np.isfinite(part)]).max(initial=self._largest))
-        return has_infinity(part)
-
-    def add_encoded(self, payload: bytes) -> None:
-        """Take in a whole message of an async agent, if it is short and seems to hold a large float."""
-        if len(payload) > _MAX_SEARCHED_BYTES or not _find_large_float(payload):
-            return
-        parts = [codec.decode_checked_body(payload)]
-        while parts:
-            part = parts.pop()
-            if isinstance(part, (tuple, dict)):
-                parts += part.values() if isinstance(part, dict) else part
-            elif isinstance(part, float):
-                self.add_part(part)
-        self.end_message()
-
-    def end_message(self) -> None:
-        """Count a rise if the message held a larger number than all before it."""
-        if self._largest > self._largest_before_message:
-            self._largest_before_message = self._largest
+    def add_message(self, large_parts: Iterable[Any]) -> None:
+        """Take in the large floats and arrays of a message, and count a rise if one is the largest yet."""
+        largest = self._largest
+        for part in large_parts:
+            if isinstance(part, float):
+                if largest < abs(part) < inf:
+                    largest = float(abs(part))
+            elif part.dtype is FLOAT64:  # no other type can be huge
+                largest = float(np.abs(part[np.isfinite(part)]).max(initial=largest))
+        if largest > self._largest:
+            self._largest = largest
             self._rises += 1
 
     def note_infinity(self) -> None:

@@ -34,8 +34,8 @@ from vicinal.node._values.instances import (
 )
 from vicinal.node._values.library_types import build_graph
 from vicinal.node._values.nodes import key_from_json, key_to_json
-from vicinal.node._values.packing import KEYS_TAG, SET_TYPES
 from vicinal.node._values.standard_types import UnsupportedValue, sort_members
+from vicinal.node._values.tags import KEYS_TAG, SET_TYPES
 
 TUPLE_TAG = "vicinal:tuple"
 _INFINITY_TAG = "vicinal:infinity"  # also for NaN

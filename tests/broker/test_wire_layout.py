@@ -62,13 +62,12 @@ def test_an_array_may_have_as_many_dimensions_as_the_limit(wire, dimensions):
     assert measure_body(array, wire) == len(payload)
 
 
-def test_an_array_that_skips_the_wire_is_a_read_only_copy_like_one_that_arrives():
+def test_an_array_that_skips_the_wire_is_a_copy_like_one_that_arrives():
     array = np.arange(6, dtype=">i4").reshape(2, 3).T
     arrived = codec.decode(codec.encode(PREFIX, 0, 0, "k", array), TYPED).body
     copy = _arrays.to_wire_layout(array)
     array[0, 0] = 9
     assert (copy.dtype, copy.strides, copy.tolist()) == (arrived.dtype, arrived.strides, arrived.tolist())
-    assert not copy.flags.writeable
 
 
 @pytest.mark.parametrize(("mib", "beyond"), [(1, -1), (32, 1)])

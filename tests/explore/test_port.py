@@ -14,7 +14,7 @@ from vicinal.broker import codec
 from vicinal.node._async import port as port_module
 from vicinal.node._async.port import Port, describe_flood
 from vicinal.node._async.store import MAX_STORE_BYTES
-from vicinal.node._values.packing import unpack
+from vicinal.node._values.decoder import decode
 
 
 async def agent(node):
@@ -103,7 +103,7 @@ class Model(dict):
 def test_other_containers_arrive_as_plain_data(value, arrives):
     node, _, sent = create_node()
     node.send("b", value)
-    assert unpack(sent[0].body) == arrives
+    assert decode(sent[0].body) == arrives
 
 
 @pytest.mark.parametrize(

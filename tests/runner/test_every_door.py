@@ -28,8 +28,9 @@ from pydantic import BaseModel, SecretStr
 import vicinal
 from tests.docs.blocks import DOCS
 from vicinal.broker import codec
+from vicinal.node._values.decoder import decode
+from vicinal.node._values.encoder import encode
 from vicinal.node._values.instances import UnreadableInstance
-from vicinal.node._values.packing import pack, unpack
 
 pd = pytest.importorskip("pandas")
 
@@ -227,13 +228,13 @@ def test_damaged_bytes_give_a_value_or_a_refusal(seed):
     random = Random(seed)
     refused = 0
     for leaf in LEAVES:
-        whole = codec.pack(pack([leaf, Offer({leaf.__class__.__name__})], "message"), typed_arrays=True)
+        whole = codec.pack(encode([leaf, Offer({leaf.__class__.__name__})], "message"), typed_arrays=True)
         for _ in range(20 if seed else 2):
             damaged = bytearray(whole)
             damaged[random.randrange(len(whole))] = random.randrange(256)
             refused += 1
             with contextlib.suppress(codec.Malformed, UnreadableInstance):
-                unpack(codec.unpack(bytes(damaged), typed_arrays=True))
+                decode(codec.unpack(bytes(damaged), typed_arrays=True))
                 refused -= 1
     assert refused > len(LEAVES)
 
@@ -241,7 +242,7 @@ def test_damaged_bytes_give_a_value_or_a_refusal(seed):
 @pytest.mark.parametrize("name", ["list", "set", "bytearray", "collections.deque", "collections.Counter"])
 def test_a_range_cannot_make_a_receiver_fill_its_memory(name):
     with pytest.raises(UnreadableInstance, match=name):
-        unpack(("vicinal:object", name, pack(range(10**15), "message")))
+        decode(("vicinal:object", name, encode(range(10**15), "message")))
 
 
 async def hold_missing_input(node):

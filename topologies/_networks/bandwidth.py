@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec, topics
-from vicinal.node._values.packing import measure_tags
+from vicinal.node._values.tags import measure_tags
 from vicinal.node.protocol._rules.stopping import is_settling
 
 if TYPE_CHECKING:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.loop_agent import LoopAgent, is_plain
 from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
+from vicinal.node._values.decoder import decode_if_tagged
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
 
@@ -44,7 +45,7 @@ class ActingAgent(LoopAgent):
         """Return the message for the world. This takes the place of ``step`` in a plain round of actions."""
         self._say = READING
         self.stage = READ_KIND
-        message: tuple[Any] = self._acting.to[WORLD]
+        message: tuple[Any] = decode_if_tagged(self._acting.to[WORLD])
         return message
 
     def step(self, heard: Heard | None) -> Say:
@@ -54,7 +55,7 @@ class ActingAgent(LoopAgent):
         if self._say is not READING:
             shown = self._collect() if heard is None else self.adapter.show(heard)
         elif heard is None:
-            world.reading = self._island.mail.readings[self._id][0]
+            world.reading = decode_if_tagged(self._island.mail.readings[self._id])[0]
             self.adapter.packer.heard = None
             shown = BOTH_ROUNDS
         else:
@@ -71,8 +72,6 @@ class ActingAgent(LoopAgent):
     def complete_message(self) -> Say:
         if self._say is self._ordinary_say:  # it may get the validator of `all_settled`
             return add_action(super().complete_message(), self._world)
-        if self._say is self._acting:
-            self._say.to = {WORLD: self.adapter.packer.pack(self._say.to[WORLD])}
         links = self.adapter.links
         return self._say if links is None else links.send(self._say, self.protocol)
 
@@ -109,10 +108,6 @@ class LoopWorld(LoopAgent):
     def post(self, kind: str) -> None:
         """Do nothing, because the world is silent in a round of gossip, and has no costs."""
 
-    def pack_readings(self, say: Say) -> None:
-        """Tag the lists in its ordinary readings, for a round that is not plain."""
-        say.to = {agent: self.adapter.packer.pack(message) for agent, message in say.to.items()}
-
     def step(self, heard: Heard | None) -> Say:
         """Do as ``FunctionAgent.step``, or without ``heard``, take the actions from the mail."""
         adapter = self.adapter
@@ -131,7 +126,7 @@ class LoopWorld(LoopAgent):
             self.stage = None if say.to else ANY_KIND
             return self._translate(self._prepare(say))
         ids = adapter.nodes.ids
-        say.to = {ids[node]: (inspected[0],) for node, inspected in say.report.by_agent.items()}
+        say.to = {ids[node]: message for node, message in say.report.by_agent.items()}
         say.record = None if say.record is None else self._measurements.flatten(say.record, self.protocol)
         adapter.packer.sent = None  # an ordinary message is no sign of divergence
         self.stage = READ_KIND

@@ -9,12 +9,13 @@ from numpy import ndarray
 
 from vicinal._functions.body_packer import BodyPacker
 from vicinal._functions.imperfect_links import ImperfectLinks
-from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
 from vicinal.node._user_code.classes import name_classes_of_agent
 from vicinal.node._user_code.imports import import_object
+from vicinal.node._values.decoder import decode_body, decode_if_tagged
+from vicinal.node._values.encoder import encode_snapshot
 from vicinal.node._values.nodes import Nodes
-from vicinal.node._values.packing import pack_snapshot, unpack_body
 from vicinal.node._values.sent_floats import ORDINARY_LIMIT
+from vicinal.node._values.tags import SCALAR_TYPES
 from vicinal.node._values.typed_json import holds_infinity, unpack_input
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
@@ -48,13 +49,13 @@ class MessageTranslator:
         self.run = self.packer.guard.run  # calls a function in this agent's context
         self._token = self.run(ALL_SETTLED.set, self.all_settled)
         if config._world is not None:
-            config._world._pack = self.packer.pack
+            config._world._packer = self.packer
         unpack = partial(unpack_input, with_arrays=True)
         private = NO_INPUT if NO_INPUT in config.private else unpack(config.private["value"])
         rules = unpack({"stopping": config.rules["stopping"], **config.rules["rules"]})
         inputs = {"utility": private, "contract": rules}
         self.config = self.nodes.show_config(config, **inputs)
-        self.resume = unpack_body(resume)
+        self.resume = decode_if_tagged(resume)
         self._senders = self.config.in_neighbours
         self._receivers = self.config.out_neighbours
         if self._senders != self._receivers:
@@ -83,7 +84,7 @@ class MessageTranslator:
         if body is not None and (type(body) is not float or not abs(body) < ORDINARY_LIMIT):
             body = self.packer.pack(body)
         direct = self._address_direct(say.to) if say.to else None
-        snapshot = say.snapshot if say.snapshot is None else pack_snapshot(say.snapshot)
+        snapshot = say.snapshot if say.snapshot is None else encode_snapshot(say.snapshot)
         if body is not say.body or snapshot is not say.snapshot or say.to or say.accepts or say.accepts_told:
             say = Say(
                 body,
@@ -201,7 +202,7 @@ class MessageTranslator:
     def _validate(self, accepts: Accepts, body: object, sender: str) -> bool:
         token = IDS_ARE_NODES.set(True)
         try:
-            return accepts(unpack_body(body), self.nodes.by_id[sender])
+            return accepts(decode_if_tagged(body), self.nodes.by_id[sender])
         finally:
             IDS_ARE_NODES.reset(token)
 
@@ -215,18 +216,5 @@ class MessageTranslator:
             if kind in SCALAR_TYPES:
                 shown[node] = body
             else:
-                shown[node] = body.copy("K") if kind is ndarray else open_body(body)
+                shown[node] = body.copy() if kind is ndarray else decode_body(body)
         return shown
-
-
-def open_body(body: Any) -> Any:
-    """Return a decoded body as a function gets it: unpacked, and with its own copy of what is mutable."""
-    if type(body) is dict:  # this saves the exception below
-        return copy_incoming(body)
-    try:
-        hash(body)  # only immutable messages have one
-    except TypeError:
-        body = copy_incoming(body)
-    if type(body) is tuple and body and type(body[0]) is str:  # which may be a tag
-        return unpack_body(body)
-    return body

@@ -198,8 +198,6 @@ class _WorldMembers(_LoopMembers):
         for i, say in self._says.items():
             if type(say) is InspectedSay:
                 self._says[i] = self._island.running[i].complete_message()
-            elif i == WORLD and self._world.stage == READ_KIND:
-                self._world.pack_readings(say)
 
     def _tell_returns(self, returned: Collection[AgentId]) -> None:
         """Do nothing, because all return together."""

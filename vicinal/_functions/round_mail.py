@@ -5,14 +5,14 @@ from typing import TYPE_CHECKING, Any
 
 from numpy import ndarray
 
-from vicinal._functions.message_translation import open_body
-from vicinal.interface._agents.message_copies import SCALAR_TYPES, copy_incoming
-from vicinal.node._values.packing import BODY_TAG, KEYS_TAG, LIST_TAG, open_flat_list
+from vicinal.node._values.decoder import decode_body
+from vicinal.node._values.instances import is_hashable
+from vicinal.node._values.tags import SCALAR_TYPES, are_scalars, is_tagged
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from vicinal._functions.ordinary_bodies import Opener
+    from vicinal._functions.body_packer import Opener
 
 
 class RoundMail:
@@ -26,6 +26,7 @@ class RoundMail:
         broadcasts: sender -> its body. It is empty if all are silent.
         openers: sender -> what makes a receiver's copy of its broadcast, unless all can share it.
         inboxes: receiver -> sender -> its direct message.
+        encoded_senders: those whose direct messages need ``decode_body``.
         settling_parts: id -> the agent's part of ``all_settled``, if that is undecided.
         actions, readings: the messages to a world by sender, and those from it by receiver.
     """
@@ -41,7 +42,7 @@ class RoundMail:
         self.settling_parts: dict[str, tuple[int, object]] = {}
         self.actions: Mapping[Any, tuple[Any]] = {}
         self.readings: Mapping[str, tuple[Any]] = {}
-        self._decoded_senders: set[Any] = set()  # whose direct messages have passed the codec
+        self.encoded_senders: set[Any] = set()
 
     def post_decoded(self, sender: Any, body: Any, direct: Mapping[str, Any]) -> None:
         """Take a broadcast or None, and direct messages, as the codec has decoded them."""
@@ -51,7 +52,7 @@ class RoundMail:
             self.openers[sender] = opener
         for receiver, message in direct.items():
             self.inboxes[receiver][sender] = message
-            self._decoded_senders.add(sender)
+            self.encoded_senders.add(sender)
 
     def fill_in_silence(self, silence: dict[Any, None]) -> None:
         """End the posting, given None for each agent. That spares every receiver a test for each sender."""
@@ -63,10 +64,10 @@ class RoundMail:
         direct = self.inboxes.pop(receiver)
         if len(direct) > 1:
             direct = {sender: direct[sender] for sender in senders if sender in direct}
-        if self._decoded_senders:
+        if self.encoded_senders:
             for sender, body in direct.items():
-                if sender in self._decoded_senders:
-                    direct[sender] = open_body(body)
+                if sender in self.encoded_senders:
+                    direct[sender] = decode_body(body)
         return direct
 
     def collect_broadcasts(self, silence: dict[Any, Any]) -> dict[Any, Any]:
@@ -83,18 +84,9 @@ class RoundMail:
 
 
 def _choose_opener(body: Any) -> Opener | None:
-    """Return the cheapest stand-in for ``open_body`` on a decoded body, or None if that would return it."""
+    """Return the cheapest stand-in for ``decode_body`` on a body, or None if that would return it."""
     if type(body) is ndarray:
         return ndarray.copy
     if type(body) is dict:
-        return dict.copy if SCALAR_TYPES.issuperset(map(type, body.values())) else copy_incoming
-    tag = body[0] if type(body) is tuple and body and type(body[0]) is str else None
-    if tag == LIST_TAG:
-        return open_flat_list
-    if tag in (BODY_TAG, KEYS_TAG):
-        return open_body
-    try:
-        hash(body)  # only immutable messages have one
-    except TypeError:
-        return copy_incoming
-    return None
+        return dict.copy if are_scalars(map(type, body.values())) else decode_body
+    return None if is_hashable(body) and not is_tagged(body) else decode_body

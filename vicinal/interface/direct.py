@@ -18,6 +18,7 @@ from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
 from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.script_objects import find_script_path
+from vicinal.node._values.encoder import Encoder
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
@@ -236,13 +237,13 @@ def _run_counting_rounds(
     """Run a protocol, and return its result and its number of rounds."""
     rounds = 0
     tables = ("to", "record") if config.record_every else ("to",)
-    wire = wire_format_of(config)
+    encoder = Encoder("store", wire_format_of(config))
     try:
         say = next(protocol)
         while True:
             require_say(say, protocol, tables)
             require_parent_listens(say, config, routes.agents[0])
-            heard = yield copy_if_mutable(say, wire)
+            heard = yield copy_if_mutable(say, encoder)
             rounds += 1 + heard.skipped
             say = protocol.send(copy_received(heard))
     except StopIteration as stop:

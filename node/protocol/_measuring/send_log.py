@@ -14,7 +14,7 @@ from vicinal._base.notice import Notice
 from vicinal.broker import codec
 from vicinal.broker._body_size import measure_body
 from vicinal.node._values.nodes import Nodes
-from vicinal.node._values.packing import measure_tags
+from vicinal.node._values.tags import measure_tags
 from vicinal.node.protocol._measuring.cost_spans import CostSpans, split_packed_rows
 from vicinal.node.protocol._rules.links import find_links
 from vicinal.node.protocol._rules.wire_format import wire_format_of

@@ -7,7 +7,7 @@ from numpy import ndarray
 
 from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
-from vicinal.node._values.packing import measure_tags
+from vicinal.node._values.tags import measure_tags
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message
 from vicinal.node.protocol._rules.stopping import is_settling

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
-from vicinal.node._values.packing import unpack_body
+from vicinal.node._values.decoder import decode_if_tagged
 from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol._rules.stopping import is_settling
 from vicinal.node.protocol._short_repr import ShortRepr
@@ -32,7 +32,7 @@ class Rejection(str):
 def format_body(body: object) -> str:
     """Return a message body as one short line."""
     with contextlib.suppress(LookupError, TypeError, ValueError):  # a sender may have only imitated a tag
-        body = unpack_body(body)
+        body = decode_if_tagged(body)
     return " ".join(_SHORT.repr(body).split())[:300]
 
 

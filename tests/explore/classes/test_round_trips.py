@@ -17,8 +17,9 @@ import vicinal
 from tests.explore.classes.samples import Bid, Box, Entry, PreVote, Role, Vote, spell
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name
+from vicinal.node._values.decoder import decode
+from vicinal.node._values.encoder import encode
 from vicinal.node._values.instances import KNOWN_TYPES, UnreadableInstance, rebuild_plain
-from vicinal.node._values.packing import pack, unpack
 from vicinal.node._values.typed_json import pack_input, restore_types, split_types, unpack_input
 
 T = TypeVar("T")
@@ -41,7 +42,7 @@ def nest(parts):
 
 
 def send(value):
-    return unpack(codec.unpack(codec.pack(pack(value, "store"), typed_arrays=True), typed_arrays=True))
+    return decode(codec.unpack(codec.pack(encode(value, "store"), typed_arrays=True), typed_arrays=True))
 
 
 def give_as_input(value):
@@ -74,7 +75,7 @@ CONTENTS = st.recursive(
 @given(st.sampled_from([*CLASSES]) | st.sampled_from([*KNOWN_TYPES]) | CONTENTS, CONTENTS)
 def test_a_malformed_body_gives_a_whole_instance_or_an_error_with_its_name(name, content):
     try:
-        outcome = unpack((OBJECT_TAG, name, content))
+        outcome = decode((OBJECT_TAG, name, content))
     except UnreadableInstance as error:
         outcome = error
     if isinstance(outcome, UnreadableInstance):
@@ -87,7 +88,7 @@ def test_a_malformed_body_gives_a_whole_instance_or_an_error_with_its_name(name,
 @pytest.mark.parametrize("content", [{}, {"round": 1}, {"term": 1, "round": 1}, (1,), None])
 def test_other_fields_are_refused(content):
     with pytest.raises(ValueError, match=r"samples:Vote: got .*expected.*\['term'\]"):
-        unpack((OBJECT_TAG, find_name(Vote), content))
+        decode((OBJECT_TAG, find_name(Vote), content))
 
 
 class Battery:
@@ -99,7 +100,7 @@ class Battery:
 )
 def test_a_name_is_not_imported_and_finds_only_the_users_data_classes(name):
     with pytest.raises(ValueError, match=f"{name} is unknown"):
-        unpack((OBJECT_TAG, name, {}))
+        decode((OBJECT_TAG, name, {}))
     assert "tabnanny" not in sys.modules
 
 
@@ -138,7 +139,7 @@ def test_flags_text_enums_and_root_models_keep_their_class(copy):
     value = (access.READ | access.WRITE, {phase.OPEN: phase.OPEN}, Names(["a"]))
     assert copy(value) == value
     assert spell(copy(value)) == spell(value)
-    assert unpack(pack(Names(["a"]), "message"), rebuild_plain) == ["a"]
+    assert decode(encode(Names(["a"]), "message"), rebuild_plain) == ["a"]
 
 
 def test_deferred_annotations_and_aliases_declare_their_classes():

@@ -9,7 +9,7 @@ from vicinal._base.spelling import choose_spelling, format_name_list
 from vicinal._deploy.compose.written_files import DIGESTS_FILE, replace_files
 from vicinal._deploy.project_writer import foreign_file_error
 from vicinal.node._arrays.references import is_reference
-from vicinal.node._values.packing import KEYS_TAG, SET_TYPES
+from vicinal.node._values.tags import KEYS_TAG, SET_TYPES
 from vicinal.node._values.typed_json import TUPLE_TAG, find_tag
 from vicinal.node.secret_values import (
     SECRET_TAG,

@@ -10,8 +10,8 @@ import numpy as np
 
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import DECLARED, find_name, list_family
+from vicinal.node._values.decoder import decode
 from vicinal.node._values.instances import UnreadableInstance, name_known_type, take_apart
-from vicinal.node._values.packing import unpack
 
 if TYPE_CHECKING:
     from vicinal.topologies.faults import HoldEvent
@@ -121,7 +121,7 @@ class Traps:
 def read_body(packed: Any) -> Any:
     """Return a body as it was sent. One with an unknown class stays packed, for its receiver to judge."""
     try:
-        return unpack(packed)
+        return decode(packed)
     except UnreadableInstance:
         return packed
 

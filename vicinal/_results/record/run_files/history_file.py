@@ -9,8 +9,9 @@ from vicinal.broker import codec
 from vicinal.errors import UserError
 from vicinal.node._async.history import CompleteHistory, Operation
 from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._values.decoder import decode
+from vicinal.node._values.encoder import encode
 from vicinal.node._values.instances import rebuild_if_known
-from vicinal.node._values.packing import pack, unpack
 
 if TYPE_CHECKING:
     from vicinal._results.judge.run_statistics import RunReports
@@ -24,7 +25,7 @@ _CONTAINERS_OF_FORMAT_1: dict[str, Callable[[Any], Any]] = {"list": list, "tuple
 def write_history(directory: Path, operations: Iterable[Operation]) -> None:
     """Write the operations in the order of their calls."""
     ordered = sorted(operations, key=lambda operation: operation.called)
-    rows = [pack(vars(operation), "store") for operation in ordered]
+    rows = [encode(vars(operation), "store") for operation in ordered]
     data = codec.pack({"format": _FORMAT, "operations": rows}, typed_arrays=True)
     write_file_atomically(directory / HISTORY_FILE, data)
 
@@ -58,7 +59,7 @@ def read_history(directory: Path) -> CompleteHistory:
 
 
 def _unpack(packed: object) -> Any:
-    return unpack(packed, rebuild_if_known)
+    return decode(packed, rebuild_if_known)
 
 
 def _read_format_1(value: object) -> Any:

@@ -1,0 +1,296 @@
+"""Put any value into the tuples, dicts, scalars and arrays that MessagePack carries, with ``tags``.
+
+A value is walked once. That walk also learns what its callers would otherwise walk it again for: its size,
+its large floats, and whether a receiver must copy it. Every message passes here, so usual types come first.
+"""
+
+from collections.abc import Collection
+from copy import deepcopy
+from functools import partial
+from itertools import chain
+from math import inf
+from typing import Any
+
+from numpy import float64, generic, ndarray
+
+from vicinal.broker import codec
+from vicinal.broker._arrays import FLOAT64, MAX_TYPED_DIMS, has_portable_type, to_wire_layout
+from vicinal.broker._body_size import (
+    FLOAT_BYTES,
+    SHORT_ITEMS,
+    measure_array,
+    measure_header,
+    measure_integer,
+    measure_vector,
+)
+from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._values.decoder import decode
+from vicinal.node._values.instances import Door, encode_parts, is_hashable, locate_refusal
+from vicinal.node._values.sent_floats import ORDINARY_LIMIT, is_ordinary
+from vicinal.node._values.standard_types import UnsupportedValue, sort_members
+from vicinal.node._values.tags import BODY_TAG, KEYS_TAG, LIST_TAG, SCALAR_TYPES, TAGS, are_scalars
+
+# Text and arrays are quick to encode, so they pass up to the largest message of any run. ``broker.codec``
+# then states the exact size, and the limit that it needs.
+_LARGEST_MESSAGE = codec.MAX_MESSAGE_MIB * codec.SIZE_LIMIT
+# A level of a value takes at most two of its encoding, so this is well within ``codec.NEST_LIMIT``.
+_ORDINARY_DEPTH = 24
+_SHORT_TEXT = 32  # shorter text has a header of one byte
+_MAX_TAG_BYTES = 24  # of one tag with its headers, apart from the names in it
+_NUMBER_TYPES = frozenset({float, int, bool})
+_are_texts = frozenset({str, bytes}).issuperset
+
+
+class Encoder:
+    """Encodes one value after another. Changing a value afterwards does not change its encoding.
+
+    Args:
+        wire: the format that the values must fit. One that is far too large is refused before it is expanded:
+            parts may be shared, so ``[[0.5] * 50_000] * 50_000`` is small in memory. Without a format, the
+            encoding is for use at once: it shares the value's arrays, which the attributes do not describe.
+    Attributes:
+        size: the bytes of the latest value in MessagePack, without its tags.
+        tag_bytes: a bound on the bytes of its tags.
+        mutable_parts: the number of its arrays and dicts, and of the parts that were tagged or converted.
+        large_parts: its floats and arrays that are not ``is_ordinary``, so also those with NaN or infinity.
+        is_ordinary: whether it has no such part, and nothing else that ``broker.codec`` would have to check.
+    """
+
+    def __init__(self, door: Door, wire: codec.WireFormat | None = None) -> None:
+        self._door = door
+        self.wire = wire
+        self._max_entries = inf if wire is None else wire.size_limit  # each takes a byte or more
+        self.size = self.tag_bytes = self.mutable_parts = self._entries = 0
+        self.large_parts: list[Any] = []
+        self.is_ordinary = True
+
+    def encode(self, value: Any) -> Any:
+        """Return the form of a value that ``decode`` undoes.
+
+        Raises:
+            TypeError: naming a part that cannot travel, and its place.
+            ValueError: if the value contains itself, or is far too large.
+        """
+        self.size = self.tag_bytes = self.mutable_parts = self._entries = 0
+        if not self.is_ordinary:
+            self.large_parts = []
+            self.is_ordinary = True
+        try:
+            if type(value) is tuple and not (value and type(value[0]) is str and value[0] in TAGS):
+                return self._encode_each(value, 0)
+            return self._encode(value, 0)
+        except UnsupportedValue as error:
+            raise TypeError(str(locate_refusal(error, value))) from None
+        except RecursionError:
+            raise ValueError(f"the message has values nested deeper than {codec.NEST_LIMIT}") from None
+
+    def mark_body(self, encoded: Any) -> Any:
+        """Return the latest encoding as it travels in rounds, with ``BODY_TAG`` if it needs that."""
+        if not self.tag_bytes:
+            return encoded
+        tag = encoded[0] if type(encoded) is tuple and type(encoded[0]) is str else None
+        is_marked = tag == KEYS_TAG or (tag == LIST_TAG and self.mutable_parts == 1)
+        return encoded if is_marked else (BODY_TAG, encoded)
+
+    def _encode(self, value: Any, depth: int) -> Any:
+        kind = type(value)
+        if kind is tuple and not (value and type(value[0]) is str and value[0] in TAGS):
+            return self._encode_each(value, depth)
+        if kind is dict:
+            return self._encode_dict(value, depth)
+        if kind is list:
+            self._count_tag()
+            return (LIST_TAG, *self._encode_each(value, depth))
+        if kind is float or kind is float64:
+            self.size += FLOAT_BYTES
+            if not -ORDINARY_LIMIT < value < ORDINARY_LIMIT:
+                self._add_large_part(value)
+            return float(value)
+        if kind is ndarray and (value.dtype is FLOAT64 or has_portable_type(value)):
+            return self._encode_array(value)
+        if kind is bool or value is None:
+            self.size += 1
+            return value
+        if kind is int or kind is str or kind is bytes:
+            self._count_scalar(value)
+            return value
+        if kind is set or kind is frozenset:
+            self._count_tag()
+            return (f"vicinal:{kind.__name__}", self._encode_keys(sort_members(value), depth))
+        if isinstance(value, generic) and has_portable_type(value):
+            self._count_scalar(value)
+            if not is_ordinary(value):
+                self._add_large_part(value)
+            return value
+        return encode_parts(value, self._door, partial(self._encode_parts, self.size, depth))
+
+    def _encode_each(self, items: Collection[Any], depth: int) -> tuple[Any, ...]:
+        """Encode the items of a container, and count its header."""
+        count = len(items)
+        self._entries += count
+        if self._entries > self._max_entries:
+            raise self._refuse_size()
+        if depth > _ORDINARY_DEPTH:
+            self.is_ordinary = False
+        size = 1
+        if count > SHORT_ITEMS:
+            if self._take_numbers(items):
+                return tuple(items)
+            size = measure_header(count)
+        encoded = []
+        for item in items:  # calling `_encode` for the usual items would double the time
+            kind = type(item)
+            if kind is float and -ORDINARY_LIMIT < item < ORDINARY_LIMIT:
+                size += FLOAT_BYTES
+            elif kind is int and -32 <= item < 128:
+                size += 1
+            elif kind is str and len(item) < _SHORT_TEXT and item.isascii():
+                size += 1 + len(item)
+            elif kind is ndarray and item.dtype is FLOAT64:
+                item = self._encode_array(item)
+            elif kind is int:
+                size += measure_integer(item)
+            elif kind is float64 and -ORDINARY_LIMIT < (number := float(item)) < ORDINARY_LIMIT:
+                item = number
+                size += FLOAT_BYTES
+            else:
+                item = self._encode(item, depth + 1)
+            encoded.append(item)
+        self.size += size
+        return tuple(encoded)
+
+    def _take_numbers(self, items: Collection[Any]) -> bool:
+        """Count many items without a loop in Python, if they are ordinary numbers or tuples of those."""
+        numbers = items
+        kinds = set(map(type, items))
+        row_entries = 0
+        if kinds == {tuple}:
+            row_entries = sum(map(len, items))
+            if self._entries + row_entries > self._max_entries:
+                raise self._refuse_size()
+            numbers = [*chain.from_iterable(items)]
+            kinds = set(map(type, numbers))
+        try:
+            if not kinds <= _NUMBER_TYPES or (float in kinds and not sum(map(abs, numbers)) < ORDINARY_LIMIT):
+                return False
+        except OverflowError:  # an integer beyond all floats
+            return False
+        self._entries += row_entries
+        self.size += len(codec.pack(tuple(items), typed_arrays=True))
+        return True
+
+    def _encode_dict(self, table: dict[Any, Any], depth: int) -> Any:
+        self.size -= measure_header(len(table))  # its keys and its values share one
+        tag_bytes = self.tag_bytes
+        values = self._encode_each(table.values(), depth)
+        if _are_texts(map(type, table)):
+            self.mutable_parts += 1
+            return dict(zip(self._encode_each(table, depth), values))  # noqa: B905 (slow)
+        keys = self._encode_keys(table, depth)
+        is_nested = self.tag_bytes > tag_bytes
+        self._count_tag()
+        return (KEYS_TAG, keys, values, is_nested)
+
+    def _encode_keys(self, keys: Collection[Any], depth: int) -> tuple[Any, ...]:
+        """Do as ``_encode_each``, and refuse a key or a member of a set that would arrive without a hash."""
+        mutable_parts = self.mutable_parts
+        encoded = self._encode_each(keys, depth)
+        for key, form in zip(keys, encoded, strict=True) if self.mutable_parts > mutable_parts else ():
+            is_instance = type(form) is tuple and form[:1] == (OBJECT_TAG,)
+            if not (is_instance or is_hashable(form) or is_hashable(decode(form))):
+                raise UnsupportedValue(
+                    key, "it would arrive as a dict, which can be neither a key nor in a set"
+                )
+        return encoded
+
+    def _encode_parts(self, size: int, depth: int, name: str | None, content: Any, *details: Any) -> Any:
+        self.size = size  # an earlier attempt with other parts may have been given up
+        content = self._encode(content, depth + 1)
+        if name is None:
+            self.mutable_parts += 1
+            return content
+        self._count_tag()
+        self.tag_bytes += 4 * len(name)  # a character takes up to four bytes
+        if not details:
+            return (OBJECT_TAG, name, content)
+        return (OBJECT_TAG, name, content, *[self._encode_detail(detail, depth) for detail in details])
+
+    def _encode_detail(self, detail: Any, depth: int) -> Any:
+        if type(detail) is not str:
+            return self._encode(detail, depth + 1)
+        self.tag_bytes += _MAX_TAG_BYTES + 4 * len(detail)  # it describes the type, as the name does
+        return detail
+
+    def _encode_array(self, array: Any) -> Any:
+        self.mutable_parts += 1
+        if self.wire is None:
+            return array
+        if self.size + array.nbytes > _LARGEST_MESSAGE:
+            raise self._refuse_size()
+        # The order of a sum follows the layout, so a transposed array would give other bits than on the wire.
+        if array.dtype is FLOAT64 and array.ndim == 1:
+            copy = array.copy()
+            self.size += measure_vector(len(copy))
+        elif array.ndim <= MAX_TYPED_DIMS:
+            copy = to_wire_layout(array)
+            self.size += measure_array(copy.shape, copy.dtype)
+        else:
+            raise UnsupportedValue(array, f"it has {array.ndim} axes; expected at most {MAX_TYPED_DIMS}")
+        if not is_ordinary(copy):
+            self._add_large_part(copy)
+        return copy
+
+    def _count_scalar(self, value: Any) -> None:
+        is_too_long = type(value) in (str, bytes) and self.size + len(value) > _LARGEST_MESSAGE
+        if is_too_long and self.wire is not None:
+            raise self._refuse_size()
+        self.size += len(codec.pack(value, typed_arrays=True))
+
+    def _count_tag(self) -> None:
+        self.tag_bytes += _MAX_TAG_BYTES
+        self.mutable_parts += 1
+
+    def _add_large_part(self, part: Any) -> None:
+        self.large_parts.append(part)
+        self.is_ordinary = False
+
+    def _refuse_size(self) -> ValueError:
+        assert self.wire is not None
+        text = f"the size of the value exceeds the limit of {self.wire.size_limit} bytes"
+        return ValueError(
+            f"{text}; split it{advise_raising(self.wire)}" if self.wire.is_for_user_code else text
+        )
+
+
+def advise_raising(wire: codec.WireFormat) -> str:
+    """Return the end of a sentence that names the setting for larger messages, if there is one."""
+    if not wire.is_for_user_code or wire.size_limit == _LARGEST_MESSAGE:
+        return ""
+    return f", or raise {wire.size_setting}, which can be at most {codec.MAX_MESSAGE_MIB}"
+
+
+def encode(value: Any, door: Door = "store") -> Any:
+    """Do as ``Encoder.encode``, without a limit on the size."""
+    return Encoder(door).encode(value)
+
+
+def encode_snapshot(state: Any) -> Any:
+    """Return the form that ``decode_body`` undoes. A state that has none stays, and the driver skips it."""
+    encoder = Encoder("store")
+    try:
+        return encoder.mark_body(encoder.encode(state))
+    except TypeError, ValueError:
+        return state
+
+
+def copy_value(value: Any) -> Any:
+    """Return a value as another process would get it, or a deep copy of one that only a simulation takes."""
+    kind = type(value)
+    if kind in SCALAR_TYPES or (kind is tuple and are_scalars(map(type, value))):
+        return value
+    if kind is dict and are_scalars(map(type, value)) and are_scalars(map(type, value.values())):
+        return value.copy()
+    try:
+        return decode(encode(value))
+    except TypeError, ValueError:
+        return deepcopy(value)
