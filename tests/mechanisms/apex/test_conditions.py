@@ -15,8 +15,6 @@ from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.mechanisms.apex._protocol import market, regularised
 from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
-from vicinal.mechanisms.apex._protocol.schema import count_all_scores
-from vicinal.mechanisms.apex._scenario.environment import Alternatives, Items
 
 SCORES = {0: [3, 1, 0], 1: [4, 3, 0], 2: [5, 1, 2]}
 PARTNERS = {"side": [0], "scores": {0: [4, 5], 1: [1], 2: [2]}, "alone": {0: 0, 1: 0, 2: 0}}
@@ -55,35 +53,17 @@ def test_the_scores_of_an_excluded_alternative_change_nothing(score_of_x):
     assert result.allocation == vote_without_x(1).allocation
 
 
-def vote_formerly(monkeypatch, counting, score_of_x, out):
-    """Store a vote in which the agents ``counting`` count their score for x, as earlier versions did."""
-    build = Alternatives.build
-
-    def build_formerly(*problem):
-        return {i: count_all_scores(own) if int(i) in counting else own for i, own in build(*problem).items()}
-
-    with monkeypatch.context() as former_version:
-        former_version.setattr(Alternatives, "build", build_formerly)
-        return vote_without_x(score_of_x, out)
-
-
-@pytest.mark.parametrize("counting", [{0, 1, 2}, {1, 2}], ids=["all", "up to a thousand times their range"])
-def test_check_replays_a_vote_in_which_excluded_scores_counted(monkeypatch, tmp_path, counting):
-    result = vote_formerly(monkeypatch, counting, 6000, tmp_path / "run")
-    assert result.allocation != vote_without_x(6000).allocation
-    assert "fail" not in {
-        check.verdict for check in result.family.verify(load_recorded_run(tmp_path / "run"))
-    }
-
-
 @pytest.mark.parametrize("score_of_x", [1e4, -1e4])
-@pytest.mark.parametrize("counting", [(), (0, 1, 2)], ids=["today", "formerly"])
-def test_a_stored_vote_is_plotted_by_the_rule_that_made_it(monkeypatch, tmp_path, score_of_x, counting):
-    result = vote_formerly(monkeypatch, counting, score_of_x, tmp_path / "run")
-    run = load_recorded_run(tmp_path / "run")
-    certificates, *_ = vicinal.open_run(tmp_path / "run").quantities
+def test_the_plot_of_a_vote_ignores_excluded_scores_too(tmp_path, score_of_x):
+    result = vote_without_x(score_of_x, tmp_path / "run")
+    assert read_last_certificates(tmp_path / "run") == pytest.approx(list(result.bounds.values()), abs=1e-6)
+
+
+def read_last_certificates(directory):
+    run = load_recorded_run(directory)
+    certificates, *_ = vicinal.open_run(directory).quantities
     _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)
-    assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
+    return bounds[-1]
 
 
 IMPOSSIBLE_ITEM = [{"capacities": [1, 1, 1, 0]}, {"forbidden": {"0": ["4"], "1": ["4"], "2": ["4"]}}]
@@ -104,21 +84,12 @@ def test_the_score_of_an_item_that_an_agent_cannot_get_changes_nothing(impossibl
 
 
 @pytest.mark.parametrize("impossible", IMPOSSIBLE_ITEM, ids=["closed", "forbidden"])
-def test_a_stored_assignment_is_checked_and_plotted_by_its_own_rule(monkeypatch, tmp_path, impossible):
-    build = Items.build
-    with monkeypatch.context() as former_version:
-        former_version.setattr(
-            Items, "build", lambda *problem: {i: count_all_scores(own) for i, own in build(*problem).items()}
-        )
-        former = assign_without_the_last(impossible, -30, tmp_path / "former")
-    today = assign_without_the_last(impossible, -30, tmp_path / "today")
-    assert former.allocation != today.allocation
-    for name, result in {"former": former, "today": today}.items():
-        run = load_recorded_run(tmp_path / name)
-        assert "fail" not in {check.verdict for check in result.family.verify(run)}
-        certificates, *_ = vicinal.open_run(tmp_path / name).quantities
-        _, bounds, _ = certificates.read(run.record, run.loaded.game(), None)
-        assert bounds[-1] == pytest.approx(list(result.bounds.values()), abs=1e-6)
+def test_an_assignment_is_checked_and_plotted_without_the_impossible_item(tmp_path, impossible):
+    result = assign_without_the_last(impossible, -30, tmp_path / "run")
+    assert "fail" not in {
+        check.verdict for check in result.family.verify(load_recorded_run(tmp_path / "run"))
+    }
+    assert read_last_certificates(tmp_path / "run") == pytest.approx(list(result.bounds.values()), abs=1e-6)
 
 
 def match_without_a_pair(side, score):

@@ -124,9 +124,7 @@ def test_prices_with_forbidden_pairs_match_an_enumeration():
         banned = rng.random((4, 5)) < 0.5
         banned[np.arange(4), rng.permutation(5)[:4]] = False
         wishes = tuple((str(i), 0, tuple(rng.integers(0, 5, 5) * UNIT // 4)) for i in range(4))
-        market = AssignmentMarket(
-            wishes, None, None, True, tuple((str(i), j) for i, j in np.argwhere(banned))
-        )
+        market = AssignmentMarket(wishes, None, None, tuple((str(i), j) for i, j in np.argwhere(banned)))
         bids = tuple(rng.choice([0, 1, 3, 4000], 4) * UNIT)
         permitted = orders[~banned[np.arange(4), orders[:, :4]].any(axis=1)]
         values, found = (

@@ -3,7 +3,6 @@
 import json
 import math
 import random
-from dataclasses import replace
 
 import networkx as nx
 import pytest
@@ -12,10 +11,9 @@ import vicinal
 from tests.runner.launch.stage import SLOWLY, strike_in_rounds
 from tests.standing.adapters.support import make_network
 from vicinal.mechanisms.proportional._evaluation import planner
-from vicinal.mechanisms.proportional._evaluation.recompute import _recompute_regret
 from vicinal.mechanisms.proportional._protocol.curves import LinearCurve, LogCurve, QuadraticCost
 from vicinal.mechanisms.proportional._protocol.market import MarketParameters
-from vicinal.mechanisms.proportional._protocol.network_agent import NetworkBuyer, NetworkSeller
+from vicinal.mechanisms.proportional._protocol.network_agent import NetworkSeller
 from vicinal.mechanisms.proportional._protocol.newton_flows import solve_by_newton
 from vicinal.mechanisms.proportional._protocol.routing import edge_loads
 from vicinal.mechanisms.proportional._scenario.network_environment import find_simple_routes
@@ -170,15 +168,3 @@ def test_a_standing_network_has_the_rules_of_a_single_run():
     network = make_network(environment, "proportional-network", None, "ab", HUB)
     rules = network.adapter.rules
     assert rules.keys() == {"mechanism", "life", "stopping", "safeguarded", "own_scales"}
-
-
-def test_a_stored_regret_may_be_that_of_coordinate_ascent():
-    """On two close substitutes, the method of version 0.16 stops short of the best bids."""
-    own = {"source": "a", "sink": "b", "arcs": dict.fromkeys("xy", ("a", "b")), "routes": [["x"], ["y"]]}
-    buyer = NetworkBuyer(own, LogCurve(2.0, 1.0), dict.fromkeys("xy", 1000.0))
-    bids, others = dict.fromkeys("xy", 0.45), dict.fromkeys("xy", 1000.0)
-    right = buyer.regret(bids, others)
-    former = replace(buyer.sender, by_newton=False).regret(bids, others)
-    assert former < 0.95 * right
-    for reported, expected in ((right, right), (former, former), (0.0, former), (2.0 * right, right)):
-        assert _recompute_regret(buyer, {"bids": bids, "regret": reported}, others) == expected

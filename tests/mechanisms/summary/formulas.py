@@ -36,7 +36,7 @@ def spanning_tree(graph: nx.DiGraph) -> nx.Graph:
 
 class Literal:
     """An independent implementation of the summary mechanism's allocation and tax rules for all agents. The
-    variant is "plain", "weighted", "anchored" or "public".
+    variant is "plain", "anchored" or "public".
 
     Args:
         tree: undirected.

@@ -19,13 +19,13 @@ from vicinal.mechanisms.summary._protocol.contracts import (
     EchoContract,
 )
 from vicinal.mechanisms.summary._protocol.tree_position import exchange_layouts
-from vicinal.mechanisms.summary._protocol.variants import count_curvatures_needed
+from vicinal.mechanisms.summary._protocol.variants import LARGEST_CURVATURES
 from vicinal.mechanisms.summary._protocol.weights import build_curvature_bounds, compute_parameters
 from vicinal.node.consensus.spanning_tree import convergecast
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import LogCosh, Quadratic, QuadraticForm
 
-VARIANTS = ("plain", "weighted", "anchored", "public")
+VARIANTS = ("plain", "anchored", "public")
 LAWS = settings(deadline=None, max_examples=25, derandomize=True)
 
 
@@ -85,9 +85,7 @@ class Network:
 
         def prepare(i):
             one = own[i]
-            tree = yield from convergecast(
-                i, one.sums, one.maxima, one.middles, count_curvatures_needed(rules.get("cap", 0.45))
-            )
+            tree = yield from convergecast(i, one.sums, one.maxima, one.middles, LARGEST_CURVATURES)
             return tree, (yield from exchange_layouts(i, tree))
 
         self.trees, self.places = {}, {}
@@ -371,16 +369,13 @@ def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
             expected = abs(1 / (n - 1) - k / delta) * far + kappa * k / delta
         else:
             far = sum(w[r] * kappa ** (d[i][r] - 1) for r in net.agents if r != i)
-            if variant == "weighted":
-                expected = (abs(w[i] - k / delta) * far + kappa * w[i] * k / delta) / (w[i] * (1 - w[i]))
-            else:
-                expected = abs(w[i] - k / delta) * far / (w[i] * (1 - w[i] + k / delta))
+            expected = abs(w[i] - k / delta) * far / (w[i] * (1 - w[i] + k / delta))
         assert got[i, 0] == pytest.approx(expected, rel=1e-10)
         for row in range(1, net.contracts[i].shape[0]):
             assert got[i, row] == pytest.approx(1 / kappa, rel=1e-12)
 
 
-@pytest.mark.extended(but=["0-weighted"])
+@pytest.mark.extended(but=["0-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("seed", range(4))
 def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
@@ -430,7 +425,7 @@ def distance(net, m, other):
     )
 
 
-@pytest.mark.extended(but=["forms-weighted"])
+@pytest.mark.extended(but=["forms-plain"])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [quadratics, log_coshes, forms])
 def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, family):
@@ -474,8 +469,6 @@ def test_weights_sum_to_one_and_the_norm_adds_up_along_the_tree(seed, n, variant
         assert list(behind) == net.literal.neighbours[i]
         for j, total in behind.items():
             assert total[0] == pytest.approx(math.fsum(w[r] for r in net.literal.behind(i, j)), rel=1e-9)
-        if variant == "weighted":
-            assert net.terms[i].weight[0] <= 0.45
 
 
 def test_literal_messages_make_the_round_trip():

@@ -26,7 +26,7 @@ from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.lockstep import run
 from vicinal.node.utilities import build
 
-VARIANTS = ("anchored", "weighted", "plain", "public")
+VARIANTS = ("anchored", "plain", "public")
 
 
 def rules(variant="anchored", goods=1, tolerance=1e-6, scale=None, **more):
@@ -41,7 +41,6 @@ def rules(variant="anchored", goods=1, tolerance=1e-6, scale=None, **more):
         "eta": 25.0,
         "variant": "anchored" if public else variant,
         "parameters": "tuned",
-        **({"cap": 0.45} if variant == "weighted" else {}),
         "learning": "cournot",
         "stopping": stopping,
         **more,
@@ -248,7 +247,7 @@ def test_max_rounds_stops_all_agents_unconverged():
     assert {(r.play_rounds, r.satisfied) for r in got.results.values()} == {(4, False)}
 
 
-@pytest.mark.parametrize("variant", ["anchored", "weighted"])
+@pytest.mark.parametrize("variant", ["anchored", "plain"])
 def test_resuming_from_any_snapshot_repeats_its_message_and_result(variant):
     graph = GRAPHS["tree"]
     all_parts, listens = parts(graph, rules(variant, tolerance=1e-2), log_cosh, 1), hears(graph)
@@ -328,7 +327,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
 @pytest.mark.extended("takes over a second")
 @pytest.mark.parametrize(
     ("graph", "variant", "family"),
-    [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "weighted", quadratic)],
+    [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "plain", quadratic)],
 )
 def test_asynchronous_allocation_meets_the_tolerance_and_all_stop_together(graph, variant, family):
     """Test that asynchronous play is accurate and that all agents stop together despite faults. The network
@@ -371,7 +370,7 @@ def test_resuming_an_asynchronous_run_from_a_snapshot_repeats_its_messages():
 @pytest.mark.parametrize(
     "dynamics", ["exponential", {"dynamics": "k-period", "k": 3}], ids=["exponential", "k-period"]
 )
-@pytest.mark.parametrize("variant", ["anchored", "weighted", "public"])
+@pytest.mark.parametrize("variant", ["anchored", "plain", "public"])
 def test_dynamics_with_memory_meet_the_tolerance(variant, dynamics):
     check(GRAPHS["er"], rules(variant, tolerance=1e-4, learning=dynamics), log_cosh, 2)
 
@@ -407,8 +406,6 @@ def test_explicit_price_scale_is_certified_where_it_can_be():
     ("change", "text"),
     [
         ({"learning": "clairvoyance"}, "clairvoyance"),
-        ({"variant": "weighted", "cap": 0.5}, "cap"),
-        ({"variant": "weighted", "cap": 0.05}, "cap"),
         ({"eta": 1.2}, "eta"),
     ],
     ids=lambda value: str(value)[:30],

@@ -122,21 +122,6 @@ def test_utilities_beyond_quadratics_with_a_dominant_agent_take_at_most_110_roun
     assert rounds_to(net, target) <= 110
 
 
-@pytest.mark.extended("takes over a second")
-@pytest.mark.parametrize(
-    ("graph", "most"),
-    [
-        pytest.param(tree(1023), 30, id="tree 1023"),
-        pytest.param(erdos_renyi(1023, 0.008, 0), 20, id="ER 1023", marks=pytest.mark.slow),
-    ],
-)
-def test_weighted_takes_about_the_diameter_where_no_agent_dominates(graph, most):
-    net = Network(graph, thesis(graph, 0), "weighted", (1023.0,))
-    assert net.terms["n00"].largest < 0.45
-    target = net.nash()
-    assert rounds_to(net, target, limit=100) <= most
-
-
 def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
     """Test that inexact curvature bounds slow convergence but keep the result accurate. Estimates from 0.7 to
     1.4 times the true value give a contraction bound L <= (1.4 - 0.7) / (1.4 + 0.7).

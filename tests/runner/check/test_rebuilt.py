@@ -19,7 +19,6 @@ CASES = {
     "goods that interact": ("bundles-12", ()),
     "public": ("public-tree-31", ("topology.agents=7",)),
     "anchored": ("summary-tree-31", ("topology.agents=7",)),
-    "weighted": ("summary-tree-31", ("topology.agents=7", "mechanism.variant=weighted")),
     "plain": ("summary-tree-31", ("topology.agents=7", "mechanism.variant=plain")),
     "public summary": ("summary-public-63", ("topology.agents=9",)),
 }
@@ -44,7 +43,7 @@ def test_the_nash_message_is_everybodys_best_response_and_gives_the_optimum(case
         assert outcome.price == pytest.approx(optimum.prices[agent], abs=1e-8)
 
 
-@pytest.mark.extended(but=["anchored", "weighted", "plain"])
+@pytest.mark.extended(but=["anchored", "plain"])
 def test_the_search_alone_comes_near_to_the_best_response(case):
     """Test that the numerical search for an agent's best response nearly reaches the optimal payoff. The
     search starts from a demand that is not optimal, and it does not use the closed-form solution.

@@ -27,7 +27,7 @@ PLACES = {
     "private": ("star-9", [], "a02"),
     "public": ("public-tree-31", SMALL, "a01"),
     "anchored": ("summary-tree-31", SMALL, "a01"),
-    "weighted": ("summary-tree-31", [*SMALL, 'mechanism.variant="weighted"'], "a01"),
+    "plain": ("summary-tree-31", [*SMALL, 'mechanism.variant="plain"'], "a01"),
     "anchored public": ("public-tree-31", [*SMALL, 'mechanism={name="summary"}'], "a01"),
     "unicast": ("network-corn-5", [], "a3"),
     "unicast, weak": ("network-corn-5", ['mechanism.balance="weak"'], "a3"),
@@ -163,7 +163,7 @@ def test_withheld_prices_cost_their_square(part):
 
 
 @pytest.mark.extended(but=["anchored public"])
-@pytest.mark.parametrize("place", ["multicast", "linear", "public", "anchored public", "weighted"])
+@pytest.mark.parametrize("place", ["multicast", "linear", "public", "anchored public", "plain"])
 def test_every_mechanism_supports_deviators(place):
     agent = PLACES[place][2]
     report = tried(place, "exaggerate", 0.8, 1.0)

@@ -87,7 +87,7 @@ def test_a_rule_of_a_mechanism_may_be_named_by_its_scenario_key():
 
 
 def test_each_agent_of_the_grid_gets_the_run_that_it_would_get_alone():
-    agents = ["summary", {"name": "summary", "variant": "weighted"}, "private-goods"]
+    agents = ["summary", {"name": "summary", "variant": "plain"}, "private-goods"]
     problem = {"utilities": UTILITIES, "capacities": [6], "lockstep": True}
     rows = sweep(nx.Graph(ARROWS), {"agent": agents}, **problem)
     alone = [sweep(nx.Graph(ARROWS), agent=agent, **problem)[0] for agent in agents]

@@ -15,6 +15,7 @@ from vicinal._results.judge.run_statistics import RunReports
 from vicinal._results.judge.tolerance_costs import clear_counts_to_tolerance
 from vicinal._results.record.recording.failed_record import FAILED_RECORD_REASON
 from vicinal._results.record.run_files.directory import read_meta
+from vicinal._results.record.run_files.other_arithmetic import list_unrepeatable
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -95,6 +96,11 @@ class RecordedRun:
         """The result in each agent's final report."""
         return {agent: report["result"] for agent, report in self.accounts.items()}
 
+    @property
+    def _unrepeatable(self) -> tuple[str, ...]:
+        """The checks and keys of ``result.json`` that need arithmetic which this version lacks."""
+        return list_unrepeatable(self.whole, self.directory) if self.directory.is_dir() else ()
+
     def judged(self) -> Result:
         """Evaluate the run again from the agents' final reports and recorded measurements, including the slow
         checks.
@@ -118,7 +124,9 @@ class RecordedRun:
         run_reports = RunReports(
             self.run, self.mode, self.accounts, seconds, run_dir=str(self.directory), roll=membership
         )
-        result = evaluate_reports(loaded, run_reports, self.record, thorough=thorough)
+        result = evaluate_reports(
+            loaded, run_reports, self.record, thorough=thorough, recomputes_outcome=not self._unrepeatable
+        )
         if self._has_failed_record:
             clear_counts_to_tolerance(result, loaded)
         return result

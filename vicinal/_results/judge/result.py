@@ -606,6 +606,7 @@ def evaluate_reports(
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
     record_in: Path | None = None,
+    recomputes_outcome: bool = True,
 ) -> Result:
     """Evaluate the agents' reports with full knowledge of the scenario.
 
@@ -618,6 +619,7 @@ def evaluate_reports(
         foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
         thorough: whether to include checks that take seconds, for ``vicinal check``.
         record_in: the folder of the record, if the run has no directory.
+        recomputes_outcome: False for a stored run whose agents had other arithmetic.
     Raises:
         RunFailed: if the reports contradict each other.
         UserError: if a user's mechanism omits a declared field or returns a reserved name.
@@ -668,7 +670,7 @@ def evaluate_reports(
         directory = record_in if ended.run_dir is None else Path(ended.run_dir)
         add_costs_to_tolerance(result, loaded, record, directory, ended._costs)
     # ``vicinal check`` makes this comparison itself. A run that failed need not have a consistent outcome.
-    if not thorough and can_recompute_outcome(mechanism) and result.passed:
+    if recomputes_outcome and not thorough and can_recompute_outcome(mechanism) and result.passed:
         mismatch = compare_reported_outcomes(loaded, ended.reports, run, numbers, notices.append)
         if mismatch is not None:
             result.numbers[MISREPORTED_OUTCOME] = mismatch

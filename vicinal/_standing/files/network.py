@@ -40,7 +40,7 @@ from vicinal.interface.section import Section
 from vicinal.node._user_code.imports import import_object
 from vicinal.topologies import scenario
 from vicinal.topologies._loading.first_defaults import refuse_first_defaults
-from vicinal.topologies._loading.stored_scenarios import upgrade_stored_client
+from vicinal.topologies._loading.stored_scenarios import replace_weighted_summary, upgrade_stored_client
 from vicinal.topologies._loading.user_classes import name_mechanism_after_function
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import Scenario, fill_default_plugins
@@ -206,11 +206,14 @@ def parse_network(
 ) -> NetworkFile:
     """Validate the parsed contents of a network file. Raises the same errors as ``load_network``.
 
-    The file in an operator's folder ``is_stored``. It may have ``defaults = 1``, so that it can be updated.
+    The file in an operator's folder ``is_stored``. So that it can be updated, it may have settings that new
+    files may not, such as ``defaults = 1``.
     """
     data = copy.deepcopy(dict(tables))
     if is_stored or "revision" in data:  # vicinal has written it
         upgrade_stored_client(data)
+    if is_stored:
+        replace_weighted_summary(data)
     origins = apply_overrides(data, overrides)
     with scenario.as_scenario_errors(path, data, origins):
         if not is_stored:

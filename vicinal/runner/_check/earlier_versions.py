@@ -6,6 +6,8 @@
 - Any other failure counts, because it is how an altered record or report shows. So does a number that exceeds
   the very tolerance which it had met. If you change what a check measures, also change its name or tolerance.
 - A replay that differs proves nothing, because the agents may compute otherwise today.
+- If the agents are known to have had other arithmetic, no recomputation proves anything, and the run is
+  judged by its recorded outcome. ``other_arithmetic`` lists these runs.
 - A run that has failed still fails, unless the user has set a tolerance or left its outcome unchecked.
 - Stored code that no longer works is refused, and is no fault of the run.
 """
@@ -33,6 +35,21 @@ def excuse_replay(recorded_run: RecordedRun, check: Check) -> Check:
         reason = f"this version cannot repeat the run, which version {version} has made"
         return unchecked(REPLAY_CHECK, "; ".join(filter(None, (reason, check.flaw))))
     return check
+
+
+def excuse_recomputation(recorded_run: RecordedRun, check: Check) -> Check:
+    """Return a check, but without a verdict if it fails where the run had other arithmetic."""
+    if check.verdict == "fail" and check.name in recorded_run._unrepeatable:
+        return report_unrepeatable(recorded_run, check.name)
+    return check
+
+
+def report_unrepeatable(recorded_run: RecordedRun, name: str) -> Check:
+    """Return the check of this name as one that needs arithmetic which this version lacks."""
+    version = find_other_version(recorded_run.directory)
+    return unchecked(
+        name, f"this version cannot repeat the arithmetic of the run, which version {version} has made"
+    )
 
 
 def require_working_code(recorded_run: RecordedRun, error: Exception) -> None:

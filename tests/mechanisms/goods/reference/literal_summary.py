@@ -124,7 +124,7 @@ class Summary:
 
 @dataclass(frozen=True)
 class Weighted(Summary):
-    """The "weighted" variant of the summary mechanism. ``w`` holds one weight per agent; the weights lie in
+    """The summary mechanism with weights but no anchor. ``w`` holds one weight per agent; the weights lie in
     (0, 1/2) and sum to 1.
     """
 

@@ -12,8 +12,6 @@ from tests.mechanisms.goods.reference.literal_summary import (
     AnchoredPrivate,
     AnchoredPublic,
     Summary,
-    Weighted,
-    water_filling,
 )
 from tests.mechanisms.goods.reference.literal_table import Private, Public
 from tests.mechanisms.goods.reference.model import (
@@ -48,9 +46,6 @@ def summary(kind: str):
         # with the number of agents times their largest inverse curvature.
         tree, v = Tree(random_tree(12, 0)), thesis(12, 0)
         mechanism = Summary(tree, v, 1.02 * 12 * float((1 / v.curvature[0]).max()) / 2, C)
-    elif kind == "weighted":
-        w = water_filling(a, 0.45)
-        mechanism = Weighted(tree, v, float((a / w).max()), C, w)
     elif kind == "anchored private":
         mechanism = AnchoredPrivate(tree, v, float(a.sum()), C, a / a.sum())
     else:
@@ -63,10 +58,7 @@ def summary(kind: str):
 CASES = {
     "private": lambda: table("private"),
     "public": lambda: table("public"),
-    **{
-        kind: (lambda kind=kind: summary(kind))
-        for kind in ("plain", "weighted", "anchored private", "anchored public")
-    },
+    **{kind: (lambda kind=kind: summary(kind)) for kind in ("plain", "anchored private", "anchored public")},
 }
 
 

@@ -36,7 +36,7 @@ from tests.mechanisms.goods.reference.model import (
 )
 
 C = {1: np.array([5.0]), 2: np.array([5.0, -3.0])}
-VARIANTS = ("plain", "weighted", "anchored private", "anchored public")
+VARIANTS = ("plain", "anchored private", "anchored public")
 TREES = {"random": random_tree(9, 1), "path": nx.path_graph(6), "star": nx.star_graph(6)}
 
 
@@ -79,15 +79,12 @@ def ranges(v: Utilities, kind: str) -> tuple[Array, Array]:
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
 
 
-def make(kind: str, tree: Tree, v: Utilities, cap: float = 0.45) -> Summary:
+def make(kind: str, tree: Tree, v: Utilities) -> Summary:
     """Build a reference mechanism with the default parameters from docs/design/goods-theory.md."""
     low, high = ranges(v, kind)
     middle, n, c = (low + high) / 2, tree.size, C[v.s.shape[1]]
     if kind == "plain":
         return Summary(tree, v, 1.02 * n * float(high.max()) / 2, c)
-    if kind == "weighted":
-        w = water_filling(middle, cap)
-        return Weighted(tree, v, float((high / w).max()), c, w)
     delta = float(middle.sum())
     if kind == "anchored private":
         return AnchoredPrivate(tree, v, delta, c, middle / delta)
@@ -256,8 +253,7 @@ def test_the_chosen_neighbour_may_be_any(kind):
 
 
 def test_equal_weights_give_back_the_plain_mechanism():
-    """Test that the mechanism's "weighted" variant reduces to the "plain" one if all agents have equal
-    weights.
+    """Test that the contract with weights reduces to the "plain" one if all weights are equal.
 
     For N agents, the demands and the price scale delta both differ by the factor (N-1)/N.
     """
@@ -467,54 +463,6 @@ def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     assert [5 * math.ceil(taken[0] / 5), 5 * math.ceil(taken[1] / 5), taken[2]] == [r1, r2, r4]
 
 
-@pytest.mark.extended("takes over a quarter of a second")
-def test_weighted_takes_the_tabled_rounds_on_a_tree_of_1023():
-    mechanism = make("weighted", Tree(binary_tree(1023)), thesis(1023, 0))
-    assert max(limit(mechanism, i, 1 / mechanism.v.curvature[0][i]) for i in range(1023)) == pytest.approx(
-        0.08, abs=0.005
-    )
-    assert relative_rounds(mechanism) == 27
-
-
-@pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize(
-    ("graph", "rounds"),
-    [(nx.star_graph(1022), 11), (breadth_first_tree(nx.grid_2d_graph(31, 31)), 61)],
-    ids=["star 1023", "grid 961"],
-)
-def test_weighted_takes_the_tabled_rounds_on_other_graphs(graph, rounds):
-    graph = nx.convert_node_labels_to_integers(graph, ordering="sorted")
-    assert relative_rounds(make("weighted", Tree(graph), thesis(len(graph), 0))) == rounds
-
-
-@pytest.mark.parametrize(("n", "rounds", "L"), [(31, 137, 0.818), (127, 29, 0.273)])
-def test_weighted_with_the_recommended_cap_on_small_trees(n, rounds, L):
-    """Test how fast the "weighted" variant converges when agents' weights are capped at the default of 0.45.
-    Both the round count and the contraction bound L are checked.
-
-    The reference counts of 73 rounds (L = 0.69) and 43 (L = 0.27) need caps of 0.39 and 0.21 instead.
-    """
-    mechanism = make("weighted", Tree(binary_tree(n)), thesis(n, 0))
-    assert max(limit(mechanism, i, 1 / mechanism.v.curvature[0][i]) for i in range(n)) == pytest.approx(
-        L, abs=5e-4
-    )
-    assert relative_rounds(mechanism) == rounds
-    cap, tabled = {31: (0.39, 73), 127: (0.21, 43)}[n]
-    assert relative_rounds(make("weighted", Tree(binary_tree(n)), thesis(n, 0), cap)) == tabled
-
-
-def test_weighted_is_slow_where_the_cap_is_active_and_slower_near_one_half():
-    tree, rng = Tree(random_tree(60, 0)), np.random.default_rng(9)
-    a = uneven(rng.uniform(0.2, 1, 60), (0.6,))
-    v = diagonal((-1 / (2 * a))[:, None], rng.uniform(10, 20, (60, 1)))
-    taken = [relative_rounds(make("weighted", tree, v, cap)) for cap in (0.49, 0.45, 0.40)]
-    # Compare only roughly, because the expected round counts (660, 139 and 143) were measured on another
-    # random tree.
-    assert taken[0] == pytest.approx(660, rel=0.05)
-    assert taken[1] == pytest.approx(139, rel=0.05)
-    assert taken[2] < 150
-
-
 ANCHORED_TREES = {
     "tree 31": binary_tree(31),
     "random 60": random_tree(60, 0),
@@ -596,15 +544,14 @@ def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize("kind", ["plain", "weighted"])
-def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
+def test_plain_play_of_utilities_that_are_not_quadratic():
     """Test that repeated best responses with log-cosh utilities come within 1e-6 of the optimum in 130
     rounds.
 
-    The reference counts are 96 rounds for the plain variant and 111 for the weighted one.
+    The reference count is 96 rounds.
     """
     tree = Tree(binary_tree(255))
-    mechanism = make(kind, tree, log_cosh(255, 0, 6.0, kind))
+    mechanism = make("plain", tree, log_cosh(255, 0, 6.0, "plain"))
     x, m = solution(mechanism)[0], mechanism.zero()
     for _ in range(130):
         m = mechanism.best_response(m)

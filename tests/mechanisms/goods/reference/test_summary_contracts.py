@@ -25,10 +25,10 @@ from vicinal.mechanisms.summary._protocol.contracts import (
     EchoContract,
 )
 from vicinal.mechanisms.summary._protocol.tree_position import exchange_layouts
+from vicinal.mechanisms.summary._protocol.variants import LARGEST_CURVATURES
 from vicinal.mechanisms.summary._protocol.weights import (
     build_curvature_bounds,
     compute_parameters,
-    count_curvatures_needed,
 )
 from vicinal.mechanisms.testing import Common, Contraction, Shares, check_mechanism
 from vicinal.node.consensus.spanning_tree import convergecast
@@ -42,11 +42,10 @@ GRAPHS = {
     "grid": nx.convert_node_labels_to_integers(nx.grid_2d_graph(3, 4), ordering="sorted"),
     "dense": nx.gnp_random_graph(10, 0.5, seed=1),
 }
-CAP = 0.45
 
 
 def rules(kind):
-    return {"variant": kind.split()[0], "cap": CAP}
+    return {"variant": kind.split()[0]}
 
 
 def curvature_range(v, kind, i):
@@ -73,7 +72,7 @@ def run_setup_phase(graph, v, kind):
         own = build_curvature_bounds(
             *curvature_range(v, kind, i), contracts.SingleAgentUtility(v, i).separable
         )
-        tree = yield from convergecast(me, own.sums, own.maxima, own.middles, count_curvatures_needed(CAP))
+        tree = yield from convergecast(me, own.sums, own.maxima, own.middles, LARGEST_CURVATURES)
         place = yield from exchange_layouts(me, tree)
         return tree, place, own
 
@@ -95,10 +94,9 @@ def pair(graph, v, kind):
     for i, me in enumerate(names):
         spanning.add_edges_from((i, names.index(child)) for child in found[me][0].children)
     tree = Tree(spanning, [names.index(found[me][1].echo) for me in names])
-    literal = make(kind, tree, v, CAP)
+    literal = make(kind, tree, v)
     cls = {
         "plain": EchoContract,
-        "weighted": EchoContract,
         "anchored private": AnchoredContract,
         "anchored public": AnchoredPublicContract,
     }
@@ -225,7 +223,7 @@ def test_the_comparison_tells_variants_apart():
     graph = GRAPHS["random"]
     v = thesis(len(graph), 3)
     literal, _, _ = pair(graph, v, "anchored private")
-    _, other, _ = pair(graph, v, "weighted")
+    _, other, _ = pair(graph, v, "plain")
     with pytest.raises(AssertionError, match=r"best response|x_|p_|t_"):
         contracts.compare(literal, other, hears_of(graph), literal.random(np.random.default_rng(0), 20.0))
     assert isinstance(literal, AnchoredPrivate)

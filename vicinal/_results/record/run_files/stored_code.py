@@ -21,6 +21,7 @@ from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.topologies import scenario
 from vicinal.topologies._loading import user_classes as loading
+from vicinal.topologies._loading.stored_scenarios import replace_weighted_summary
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -136,7 +137,9 @@ def _find_original_line_ends(content: bytes, digest: object) -> str | None:
 
 def _load_resolved(path: Path) -> LoadedScenario:
     try:
-        return scenario.resolve_scenario(path, *scenario.read_scenario_file(path), {}, is_stored=True)
+        text, data = scenario.read_scenario_file(path)
+        replace_weighted_summary(data)
+        return scenario.resolve_scenario(path, text, data, {}, is_stored=True)
     except ScenarioError as error:
         raise UserError(str(error)) from None
 

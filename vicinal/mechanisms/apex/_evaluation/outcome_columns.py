@@ -1,16 +1,25 @@
 """Define the columns of the table that shows each agent's outcome of a vote, assignment or matching."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal._results.judge.outcome_table import UNMATCHED
 from vicinal.interface.outcome import ColumnLayout
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_inputs, typed_rules
-from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
+
+
+def list_partners(game: Game, agent: str, component: Collection[str]) -> list[str]:
+    """Return the agents on the other side of a matching. A result names a partner by its index here."""
+    sides = typed_inputs(game.private)[agent]["sides"]
+    partners = list(sides[agent in sides[0]])
+    if "revision" in game.rules:
+        return partners
+    # The results of a stored run with `defaults = 1` count only the partners in the agent's own component.
+    return [partner for partner in partners if partner in component]
 
 
 def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> list[ColumnLayout]:
@@ -20,14 +29,8 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
     rules = typed_rules(game.rules)
     first_input = next(iter(typed_inputs(game.private).values()))
     if "sides" in first_input:
-        first_side, second_side = map(list, first_input["sides"])
-        partners = {i: second_side if i in first_side else first_side for i in game.private}
-        # Results identify a partner by its index in a list of candidates. In results from version 0.1, that
-        # list holds only the agents in the same connected component of the network.
-        if not uses_current_revision(rules):
-            partners |= {
-                i: [j for j in partners[i] if j in component] for component in components for i in component
-            }
+        component_of = {i: component for component in components for i in component}
+        partners = {i: list_partners(game, i, component_of.get(i, game.private)) for i in game.private}
         drawn = ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
     elif rules["mechanism"] == "apex-voting":
         drawn = ColumnLayout("winner", "drawn", "winner", list(first_input["names"]))

@@ -5,7 +5,7 @@ A replay scales and arranges the scores as the agents do, so it would repeat the
 
 import sys
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -30,18 +30,13 @@ def list_contradictions(
     replay: BidReplay,
     *,
     is_vote: bool,
-    skips_absent: bool,
 ) -> Iterator[str]:
-    """Yield a sentence for each way in which the results of one component contradict the stated problem.
-
-    Args:
-        skips_absent: whether results count only the partners in the component, as in runs of version 0.1.
-    """
+    """Yield a sentence for each way in which the results of one component contradict the stated problem."""
     drawn = {}
     for agent in replay.agents:
         own, result = inputs[agent], results[agent]
         chances = np.array(result["allocation"], float)
-        outcomes = _list_outcomes(agent, own, len(chances), replay.agents if skips_absent else None)
+        outcomes = _list_outcomes(own, len(chances))
         if chances[own.get("excluded", [])].any():
             yield f"agent {agent} gives an excluded alternative a chance"
         if not chances[result["drawn"]] > 0.0:
@@ -49,40 +44,28 @@ def list_contradictions(
         drawn[agent] = outcomes[result["drawn"]]
         # The replay of a user's subclass need not show its utilities.
         used = replay.utilities_by_outcome(agent) if hasattr(replay, "utilities_by_outcome") else {}
-        flaws = [
-            _describe_wrong_utility(utilities[outcomes], allowed, used, chances, result["utility"])
-            for utilities, allowed in _list_scalings(own)
-        ]
-        if all(flaws):
-            yield f"agent {agent} {flaws[0]}"
+        utilities, allowed = _scale_scores(own)
+        if flaw := _describe_wrong_utility(utilities[outcomes], allowed, used, chances, result["utility"]):
+            yield f"agent {agent} {flaw}"
     for agent in find_infeasible(inputs, drawn, is_vote):
         yield f"the outcome that agent {agent} has drawn is forbidden, or conflicts with the others' outcomes"
 
 
-def _list_outcomes(agent: str, own: ApexInput, entries: int, present: Sequence[str] | None) -> list[int]:
+def _list_outcomes(own: ApexInput, entries: int) -> list[int]:
     """Return the index in ``list_stated_scores`` for each entry of an agent's lottery."""
-    if "sides" not in own:
-        return list(range(entries))
-    partners = own["sides"][agent in own["sides"][0]]
-    listed = [k for k, partner in enumerate(partners) if present is None or partner in present]
-    return listed + [len(partners)] * (entries - len(listed))
+    # A matching's lottery may end with several chances of staying unmatched.
+    return [min(k, len(own["scores"])) for k in range(entries)]
 
 
-def _list_scalings(own: ApexInput) -> Iterator[tuple[Vector, float]]:
-    """Yield the scores scaled to run from 0 to 1, and the error that such a utility may have.
-
-    An agent that cannot get some outcomes has a second scaling, since their scores counted up to 0.20.
-    """
+def _scale_scores(own: ApexInput) -> tuple[Vector, float]:
+    """Return the scores scaled to run from 0 to 1, and the error that such a utility may have."""
     scores = np.array(list_stated_scores(own)) / 2.0  # the difference of two halves cannot overflow
-    readings = [scores]
     if ignored := own.get("ignored"):
-        readings.insert(0, scores.copy())
-        readings[0][ignored] = np.delete(scores, ignored).min()
-    for counted in readings:
-        lowest, highest = counted.min(), counted.max()
-        span = (highest - lowest) or np.inf  # equal scores all have the utility 0
-        rounding = 4.0 * sys.float_info.epsilon * max(highest, -lowest) / span
-        yield (counted - lowest) / span, max(OWN_SIZE_TOLERANCE, rounding)
+        scores[ignored] = np.delete(scores, ignored).min()
+    lowest, highest = scores.min(), scores.max()
+    span = (highest - lowest) or np.inf  # equal scores all have the utility 0
+    rounding = 4.0 * sys.float_info.epsilon * max(highest, -lowest) / span
+    return (scores - lowest) / span, max(OWN_SIZE_TOLERANCE, rounding)
 
 
 def _describe_wrong_utility(

@@ -19,7 +19,6 @@ from vicinal.mechanisms.apex._protocol.schema import list_candidates
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
     rescale_token_amounts,
-    uses_current_revision,
 )
 from vicinal.mechanisms.apex._protocol.voting import (
     candidate_utilities,
@@ -152,7 +151,6 @@ class VotingReplay:
         k, totals = [self._index[agent]], self._totals.astype(float)
         bids = self._bids[k].astype(float)
         rows = self._rows[k].astype(float)
-        revised = uses_current_revision(self._rules)
         return next(
             certify_voters(
                 totals,
@@ -162,7 +160,6 @@ class VotingReplay:
                 [self.realised_utility(agent)],
                 replace(self.terms, budget=self.terms.budget * budget_share(self._rules, agent)),
                 self._betas,
-                revised=revised,
             )
         )
 

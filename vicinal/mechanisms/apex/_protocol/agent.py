@@ -31,8 +31,7 @@ class ApexResult:
         spent: the tokens spent, out of ``budget``.
         regret, bound, best: the fields of ``voting_lottery.GainCertificate``; ``best`` is its ``bid``.
         certified: the number of rounds that the certificate covers. Long runs use a sample.
-        bids: the bid of every round, in units of 2^-20 of the mean budget per round (of a token under
-            the rules of version 0.1).
+        bids: the bid of every round, in units of 2^-20 of the mean budget per round.
         beta: the weight of the regulariser in the first round, or 0 if there is none.
         mark: the hash of the rules and of all sums.
         alarm: the first inconsistency between the agents' sums; see ``pipelined_aggregation.Alarm``.

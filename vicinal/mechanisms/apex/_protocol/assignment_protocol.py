@@ -31,7 +31,6 @@ from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
     rescale_token_amounts,
     tokens_per_unit,
-    uses_current_revision,
 )
 from vicinal.node.protocol.block import vectorised
 
@@ -71,11 +70,7 @@ def derive_bidding_parameters(
     budget = rules["budget"] * budget_share(rules, agent)
     cap = rules["cap"]
     start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
-    damped = (
-        uses_current_revision(rules)
-        and "eta" not in rules
-        and rules["rule"] in ("pace", "hold", "rem", "mult")
-    )
+    damped = "eta" not in rules and rules["rule"] in ("pace", "hold", "rem", "mult")
     return BiddingParameters(
         count_bidding_rounds(rules),
         budget,
@@ -129,7 +124,6 @@ def build_market(
         preferences,
         matching_sides(private_input),
         capacities,
-        uses_current_revision(rules),
         forbidden,
         private_input.get("complete", False),
         "regulariser" in rules,

@@ -37,8 +37,6 @@ def certify_voters(
     realised: Sequence[float],
     parameters: BiddingParameters,
     beta: float | Vector,
-    *,
-    revised: bool,
 ) -> Iterator[GainCertificate]:
     """Yield each voter's certificate, which bounds what the voter could have gained by deviating.
 
@@ -48,14 +46,8 @@ def certify_voters(
         reported, true: (voters, alternatives) the utilities, from 0 to UNIT.
         realised: each voter's total utility.
         beta: the weight of the entropy, for all rounds or for each.
-        revised: False selects the slower search of version 0.1, which reproduces its results exactly.
     """
     budget, size = parameters.budget * parameters.rounds, max(1, _BATCH_ENTRIES // totals.size)
-    if not revised:
-        for k, realised_utility in enumerate(realised):
-            menu = VotingMenu(totals, np.multiply.outer(bids[k], reported[k]), beta)
-            yield menu.bound_deviation_gain(true[k] / UNIT, realised_utility, budget, parameters.cap)
-        return
     for first in range(0, len(bids), size):
         batch = slice(first, first + size)
         menus = ConstantBidMenus(totals, bids[batch], reported[batch], true[batch] / UNIT, beta)

@@ -221,7 +221,7 @@ def build_integer_market(rows: Aggregate, private_input: ApexInput) -> tuple[Ass
         preferences.append(
             (agent, side, tuple(round(float(Fraction(repr(x)) - lowest) * scale) for x in scores))
         )
-    return build_market(typed_rules({"revision": 2}), private_input, tuple(preferences)), 1.0 / scale
+    return build_market(typed_rules({}), private_input, tuple(preferences)), 1.0 / scale
 
 
 def create_participant(vote: bool, agent: str, private_input: ApexInput) -> ScoreAdder:

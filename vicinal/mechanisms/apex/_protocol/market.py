@@ -68,7 +68,6 @@ class AssignmentMarket:
         wishes: the preferences of all agents, by ascending id.
         sides: the ids on both sides, in the order that the utilities use; None if columns are items.
         capacities: the number of places in each item; None means one each.
-        symmetric: whether identical agents share their places, and agents on both sides may stay unmatched.
         forbidden: the (row agent, index of an item or partner) pairs that must not occur.
         complete: whether every matching must have as many pairs as ``forbidden`` permits.
         square: whether every place is a column. Otherwise every open item is.
@@ -86,7 +85,6 @@ class AssignmentMarket:
         wishes: tuple[AgentPreferences, ...],
         sides: tuple[tuple[str, ...], ...] | None,
         capacities: tuple[int, ...] | None = None,
-        symmetric: bool = False,
         forbidden: tuple[tuple[str, int], ...] = (),
         complete: bool = False,
         square: bool = False,
@@ -111,13 +109,13 @@ class AssignmentMarket:
             if complete:
                 # Provide just enough dummies for the agents that a largest matching leaves out.
                 size = len(wishes) - _count_possible_pairs(rows, columns, sides[1], forbidden)
-            elif forbidden or (symmetric and any(row[-1] > min(row) for _, _, row in wishes)):
+            elif forbidden or any(row[-1] > min(row) for _, _, row in wishes):
                 size = len(wishes)  # agents on both sides may stay unmatched, so add one dummy per agent
             else:
                 size = max(len(rows), len(columns))
-            self._lay_out_partners(rows, columns, sides, size, symmetric=symmetric)
+            self._lay_out_partners(rows, columns, sides, size)
         self.allowed = self._find_allowed_pairs(forbidden) if forbidden else None
-        self._identical_groups = self.identical_groups() if symmetric else []
+        self._identical_groups = self.identical_groups()
         self._precedence = None if agent_order is None else self._order_rows_and_columns(agent_order)
 
     def _order_rows_and_columns(self, agent_order: Sequence[str]) -> tuple[IntegerArray, IntegerArray]:
@@ -143,7 +141,6 @@ class AssignmentMarket:
             self.own[i] = np.array(utilities)[items]
         # For each side of the market, the index in its agents' utility lists of each index of the matrix.
         self._entries = [items]
-        self._outcomes = self._entries  # the indices that results report
 
     def _lay_out_partners(
         self,
@@ -151,8 +148,6 @@ class AssignmentMarket:
         columns: list[AgentPreferences],
         sides: tuple[tuple[str, ...], ...],
         size: int,
-        *,
-        symmetric: bool,
     ) -> None:
         """Build square matrices for the two sides of a matching, filled up to ``size`` with dummies."""
         self.size = size
@@ -166,12 +161,7 @@ class AssignmentMarket:
             np.array(_utilities_for_present_partners(tuple(range(len(names) + 1)), others, names, size))
             for others, names in ((columns, sides[1]), (rows, sides[0]))
         ]
-        if symmetric:
-            self._width = max(map(len, sides))
-            self._outcomes = self._entries
-        else:  # the rules of version 0.1 report a partner's index in the matrix
-            self._width = size
-            self._outcomes = [np.arange(size)] * 2
+        self._width = max(map(len, sides))
 
     def _find_allowed_pairs(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
         """Return a Boolean matrix of the items or partners that each agent can get.
@@ -284,7 +274,7 @@ class AssignmentMarket:
         """Convert an index of the assignment matrix to an index into the agent's list of items or partners.
         An index past the last partner means that the agent stays unmatched.
         """
-        return int(self._outcomes[self.seats[agent][0]][place])
+        return int(self._entries[self.seats[agent][0]][place])
 
     def utilities_in_matrix_order(self, agent: AgentId, wish: FixedPointRow) -> IntegerArray:
         """Reorder an agent's utilities for items or partners to match the indices of the assignment
@@ -295,7 +285,7 @@ class AssignmentMarket:
 
     def lottery_in_outcome_order(self, agent: AgentId, lottery: Vector) -> Vector:
         """Convert an agent's lottery over indices of the assignment matrix to one over items or partners."""
-        return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
+        return np.asarray(np.bincount(self._entries[self.seats[agent][0]], lottery, self._width), float)
 
     def bid_weighted_utilities(self, bids: Sequence[int]) -> tuple[IntegerArray, IntegerArray]:
         """Return a matrix of bid-weighted utilities for each of the market's two sides.
@@ -370,14 +360,13 @@ def get_cached_market(
     wishes: tuple[AgentPreferences, ...],
     sides: tuple[tuple[str, ...], ...] | None,
     capacities: tuple[int, ...] | None,
-    symmetric: bool,
     forbidden: tuple[tuple[str, int], ...],
     complete: bool,
     square: bool,
     agent_order: tuple[str, ...] | None,
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
-    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete, square, agent_order)
+    return AssignmentMarket(wishes, sides, capacities, forbidden, complete, square, agent_order)
 
 
 @functools.lru_cache(maxsize=128)

@@ -33,7 +33,7 @@ class ApexRules(TypedDict):
     rule: str
     draw: int
     stopping: ApexStopping
-    revision: NotRequired[int]
+    revision: NotRequired[int]  # part of the hash that seeds the draw; absent with ``defaults = 1``
     lag: NotRequired[int]  # only a vote may omit it
     start: NotRequired[float]
     eta: NotRequired[float]
@@ -101,11 +101,6 @@ def list_counted_scores(private_input: ApexInput) -> list[float]:
         for k in ignored:
             scores[k] = lowest
     return scores
-
-
-def count_all_scores(private_input: ApexInput) -> ApexInput:
-    """Return the input of an agent that ignores no score, as in stored runs up to version 0.20."""
-    return {**private_input, "ignored": []}
 
 
 def typed_rules(rules: Mapping[str, object]) -> ApexRules:

@@ -13,7 +13,7 @@ from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
 from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, start_running_hash
 from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
-from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts, uses_current_revision
+from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts
 from vicinal.mechanisms.apex._protocol.vectorised_rounds import VectorisedRounds, holds_whole_network
 from vicinal.mechanisms.apex._protocol.voter_arrays import VoterArrays, sum_columns_exactly
 from vicinal.mechanisms.apex._protocol.voting import (
@@ -102,7 +102,5 @@ class _VectorisedVote(VectorisedRounds):
         realised = sum_columns_exactly(voters.utilities).tolist()
         spent = sum_columns_exactly(voters.charges).tolist()
         totals, bids, rows = (np.array(x, float) for x in (voters.totals, voters.bids.T, voters.rows.T))
-        certificates = certify_voters(
-            totals, bids, rows, rows, realised, parameters, beta, revised=uses_current_revision(self._rules)
-        )
+        certificates = certify_voters(totals, bids, rows, rows, realised, parameters, beta)
         return list(map(build, voters.bids.T.tolist(), realised, spent, certificates))

@@ -36,7 +36,6 @@ from vicinal.mechanisms.apex._protocol.token_scaling import (
     budget_share,
     rescale_token_amounts,
     tokens_per_unit,
-    uses_current_revision,
 )
 from vicinal.node.protocol.block import vectorised
 
@@ -67,17 +66,12 @@ def derive_voting_parameters(
 ) -> tuple[BiddingParameters, float]:
     """Return the bidding parameters for a vote of this size, and beta, the weight of the entropy regulariser
     that smooths the lottery in the first round. Without a ``voter``, the parameters are for the mean budget.
-
-    Raises:
-        ValueError: if a sum could overflow 63 bits.
     """
     unit, rules = tokens_per_unit(rules), rescale_token_amounts(rules)
-    budget, cap = rules["budget"], rules["cap"]
-    if uses_current_revision(rules):
-        cap = min(cap, float(MAX_WEIGHTED_SUM // (agents * UNIT * UNIT)))
+    budget = rules["budget"]
+    # Limit the bids so that their sum fits in 63 bits.
+    cap = min(rules["cap"], float(MAX_WEIGHTED_SUM // (agents * UNIT * UNIT)))
     beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
-    if agents * cap * UNIT * UNIT > MAX_WEIGHTED_SUM:
-        raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
     # Choose a first bid that costs about one round's budget. A bid costs roughly bid^2 * variance / (2 beta),
     # where the variance is that of the voter's utility and beta is the weight of the entropy regulariser.
     own_budget = budget * budget_share(rules, voter)
@@ -230,14 +224,7 @@ class VotingSteps:
         totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
         bids, reported, true = (np.array([x], float) for x in (token_budget.bids, self._row, self._true))
         (certificate,) = certify_voters(
-            totals,
-            bids,
-            reported,
-            true,
-            [realised_utility],
-            self._parameters,
-            betas,
-            revised=uses_current_revision(rules),
+            totals, bids, reported, true, [realised_utility], self._parameters, betas
         )
         return build(token_budget.bids, realised_utility, token_budget.spent, certificate)
 

@@ -49,7 +49,7 @@ class DirectPayoffs:
 
     def __init__(self, policy: EquilibriumPolicy, graph: StateGraph) -> None:
         self._game, self._graph = policy.game, graph
-        self._max_regret = policy.terms.tolerance * policy.terms.reward_scale(policy.game)
+        self._max_regret = policy.terms.tolerance * policy.game.largest_reward
         self._tolerance = Tolerance(policy.terms.tolerance, self._max_regret)
         # A regret and two Bellman errors within the tolerance can add up in each stage.
         horizon = 1.0 / (1.0 - policy.game.delta) if policy.terms.endless else policy.terms.stages

@@ -36,7 +36,6 @@ def _sample_game(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str
         "tolerance": 1e-6,
         "sweeps": 100,
         "refine": 2,
-        "relative": True,
         "unguaranteed": False,
         "stopping": {"tolerance": 1e-6},
     }

@@ -44,7 +44,7 @@ def why_not_equilibrium(book: EquilibriumPolicy, found: PolicyVerification) -> s
     they are.
     """
     keeps = book.terms.unexpected == KEEP
-    max_regret = book.terms.tolerance * book.terms.reward_scale(book.game)
+    max_regret = book.terms.tolerance * book.game.largest_reward
     beliefs = ", ".join(
         f"{i} ({' '.join(f'{p:.4g}' for p in pi)})" for i, pi in zip(book.game.agents, found.at, strict=True)
     )

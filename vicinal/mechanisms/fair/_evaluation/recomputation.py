@@ -1,13 +1,10 @@
 """Recompute every agent's result from the true types, and test the taxes by the judge's own sums."""
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal._results.record.run_files.directory import read_meta
-from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.fair._evaluation.judge import guarantee_checks
 from vicinal.mechanisms.fair._evaluation.tax_conditions import describe_wrong_taxes
@@ -46,40 +43,17 @@ def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
     if rejection := _reject_invalid_table(game, table, results):
         yield rejection
         return  # the guarantees cannot be evaluated with an invalid table
-    yield _compare_results(game, table, results, is_former=_has_former_search(run))
+    yield _compare_results(game, table, results)
     yield from guarantee_checks(run.judged())
 
 
-def _has_former_search(run: RecordedRun) -> bool:
-    """Return whether a run is of version 0.15 or earlier, whose search could miss the clearing price."""
-    if not run.directory.is_dir():  # it was not stored, so this version has made it
-        return False
-    version = re.match(r"0\.(\d+)\.", str(read_meta(run.directory).get("versions", {}).get("vicinal")))
-    return version is not None and int(version[1]) <= 15
-
-
-def _compare_results(
-    game: Game, table: TaxTable, results: Mapping[str, StoredSharingResult], *, is_former: bool = False
-) -> Check:
-    """Check that the agents report the rule's outcome, and that the rule's taxes are as promised.
-
-    Args:
-        is_former: whether the agents may have missed the shares for unlikely reports. A tax that is still
-            right to a thousandth of the largest then passes.
-    """
+def _compare_results(game: Game, table: TaxTable, results: Mapping[str, StoredSharingResult]) -> Check:
+    """Check that the agents report the rule's outcome, and that the rule's taxes are as promised."""
     rules, counts = fair_rules(game), count_agents_by_type(game)
     flaw = describe_wrong_taxes(rules, counts, compute_shares_and_taxes(rules, counts, table), table)
-    fields = list(_recompute_result_fields(game, table, results))
-    if is_former:
-        allowed = OWN_SIZE_TOLERANCE * max(abs(field.value) for field in fields if field.field == "tax")
-        fields = [field for field in fields if not _is_tax_within(field, results, allowed)]
-    check = compare_result_fields(results, fields, flaw)
+    check = compare_result_fields(results, _recompute_result_fields(game, table, results), flaw)
     tested = "the table of taxes is balanced and truthful" if table else "the taxes meet their definition"
     return replace(check, reason=f"{check.reason}; by separate sums, {tested}, within a thousandth")
-
-
-def _is_tax_within(field: ExpectedField, results: Mapping[str, StoredSharingResult], allowed: float) -> bool:
-    return field.field == "tax" and bool(abs(results[field.agent]["tax"] - field.value) <= allowed)
 
 
 def _find_majority_table(game: Game, results: Mapping[str, StoredSharingResult]) -> TaxTable:

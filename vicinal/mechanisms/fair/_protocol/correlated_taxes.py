@@ -88,7 +88,7 @@ def solve_tax_table(setting: SharingProblem, beliefs: CommonPrior, agents: int) 
                 program.rows.append((row, bounds[k][j]))
     all_counts = sorted({n for n, _ in indices})
     program.sums = [{indices[n, k]: float(m) for k, m in enumerate(n) if m} for n in all_counts]
-    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting, agents) if setting.scaled else None)
+    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting, agents))
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
     for n in all_counts:
         remainder = math.fsum(m * taxes[indices[n, k]] for k, m in enumerate(n) if m) / agents

@@ -21,7 +21,6 @@ class FairSharingRules(TypedDict):
     cost: float
     minimum: float
     capacity: float
-    scaled: NotRequired[bool]
     eps: NotRequired[float]
     taxes: NotRequired[str]
     margin: NotRequired[float]

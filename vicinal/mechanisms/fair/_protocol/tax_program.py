@@ -60,7 +60,7 @@ class TaxProgram:
         )
         return solution[-1], solution[:-1]
 
-    def smallest_optimal_taxes(self, unit: float | None = None) -> list[float]:
+    def smallest_optimal_taxes(self, unit: float) -> list[float]:
         """Return the smallest taxes that deter misreports by the largest possible margin.
 
         The size of a set of taxes is its largest absolute value. Raise ``TaxProgramUnsolved`` if the solver
@@ -69,19 +69,16 @@ class TaxProgram:
         Args:
             unit: the amount of money that the solver sees as 1, since its tolerances are absolute.
         """
-        if unit is not None:
-            # Make the solution independent of the unit of money. Divide all bounds by that unit and round off
-            # the floating-point error, so that the solver always sees the same linear program.
-            max_tax, max_margin = (
-                None if limit is None else round(limit / unit, 12) for limit in (self.size, self.most)
-            )
-            scaled = [(row, round(bound / unit, 12)) for row, bound in self.rows]
-            return [
-                unit * tax
-                for tax in TaxProgram(
-                    self.variables, max_tax, max_margin, scaled, self.sums
-                ).smallest_optimal_taxes()
-            ]
+        # Make the solution independent of the unit of money. Divide all bounds by that unit and round off the
+        # floating-point error, so that the solver always sees the same linear program.
+        max_tax, max_margin = (
+            None if limit is None else round(limit / unit, 12) for limit in (self.size, self.most)
+        )
+        rows = [(row, round(bound / unit, 12)) for row, bound in self.rows]
+        scaled = TaxProgram(self.variables, max_tax, max_margin, rows, self.sums)
+        return [unit * tax for tax in scaled._minimise_taxes()]
+
+    def _minimise_taxes(self) -> list[float]:
         margin, _ = self.maximise_margin()
         last, tax_indices = self.variables, range(self.variables)
         rows = [(row, bound - margin) for row, bound in self._incentive_constraints(0.0)]

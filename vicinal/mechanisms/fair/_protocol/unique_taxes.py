@@ -126,7 +126,7 @@ def solve_tax_table(
     )
     program.rows = list(incentive_constraints(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(index, index + agents), 1.0) for index in range(0, tax_count, agents)]
-    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting) if setting.scaled else None)
+    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting))
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
     for index in range(0, tax_count, agents):
         remainder = math.fsum(taxes[index : index + agents]) / agents

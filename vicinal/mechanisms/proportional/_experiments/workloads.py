@@ -49,7 +49,6 @@ def sample_central_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules,
         "power": rng.choice((1.0, 1.0, 1.5)),
         "guarantee": False,
         "resource": resource,
-        "safeguarded": True,
         "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-4, 1e-6)), "max_rounds": 400},
     }
@@ -69,7 +68,6 @@ def sample_gossip_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, 
         "power": 1.0,
         "guarantee": False,
         "sums": rng.choice(("gossip", "tree")) if len(players) <= 10 else "tree",
-        "safeguarded": True,
         "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-4)), "max_rounds": 100 if len(players) <= 10 else 4},
     }
@@ -98,7 +96,6 @@ def sample_network_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules,
     rules = {
         "mechanism": "proportional-network",
         "life": "vicinal.mechanisms.proportional._protocol.network_agent:run_network_market_agent",
-        "safeguarded": True,
         "own_scales": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-5)), "max_rounds": 300},
     }

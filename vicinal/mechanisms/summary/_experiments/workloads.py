@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def _sample_scenario(graph: nx.DiGraph, rng: random.Random, *, free: bool = False) -> Sections:
     n = len(graph)
     public = rng.random() < 0.3
-    variant = "anchored" if public or n > 31 else rng.choice(("anchored", "anchored", "weighted", "plain"))
+    variant = "anchored" if public or n > 31 else rng.choice(("anchored", "anchored", "plain"))
     scenario = sample_problem(graph, rng, public=public, may_search=variant == "anchored" and not free)
     scenario["mechanism"] |= {"name": "summary", "variant": variant}
     scenario["stopping"] = {"tolerance": rng.choice((1e-1, 1e-2) if n > 10 else (1e-1, 1e-2, 1e-4))}

@@ -12,7 +12,7 @@ that neighbour's demand. That is fewer than four rows on average, for any N. Fro
 so A_i is agent i's estimate of the others' total demand, and q_i is its echo. With weights w_i > 0 that
 sum to 1 and a price scale delta > 0, both fixed before play, D_i = delta (1 - w_i):
 
-    private goods (``EchoContract``: plain and weighted; ``AnchoredContract``)
+    private goods (``EchoContract``: plain; ``AnchoredContract``)
         allocation  x_i = (1 - w_i) y_i - w_i A_i + c/N
         price       p_i = (q_i + A_i) / delta                      independent of agent i's message
         tax         t_i = p_i.(x_i - c/N) + sum_j |n_i^j - B_i^j|^2 + sum_j |q_i^j - y_j|^2
@@ -228,7 +228,7 @@ class SummaryContract(ABC):
 
 
 class EchoContract(SummaryContract):
-    """The allocation and tax rule for private goods in the variants "plain" and "weighted".
+    """The allocation and tax rule for private goods in the variant "plain".
 
     The price depends on the echo of the agent's demand, which returns two rounds later.
 

@@ -2,7 +2,6 @@
 ``weights`` derives the formulas.
 """
 
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -13,20 +12,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
     from vicinal.node.protocol.agent_config import AgentId
 
-# The default upper limit on an agent's weight in the "weighted" variant, where weights sum to 1. It is a
-# compromise: at 0.49, one dominant agent makes a run three to five times as long, and 0.40 shifts too much
-# weight to the other agents.
-DEFAULT_WEIGHT_CAP = 0.45
-
-
-def count_curvatures_needed(cap: float) -> int:
-    """Return how many of the largest curvatures the agents must collect from the network. They need these to
-    find out whose weights reach the limit ``cap``.
-
-    This is one more than the number of weights that can reach the cap, given that weights sum to 1. Each
-    agent's curvature is represented by the midpoint of its range.
-    """
-    return math.floor(1.0 / cap) + 1
+# How many of the largest curvatures the agents collect. They use only the first, but the number is part of
+# the messages' format, which the members of a standing network must share whatever their versions.
+LARGEST_CURVATURES = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,12 +28,12 @@ class GoodStatistics:
     high_max: float
     low_min: float
     ratio: float  # the largest (high - low) / (high + low) of any agent's curvature range
-    top: tuple[float, ...]  # the largest midpoints of the agents' curvature ranges, in descending order
+    mid_max: float  # the largest midpoint of any agent's curvature range
     # The sum of the midpoints of the other agents' curvature ranges.
     others: float
-    # Statistics of each tree neighbour's subtree: (sum of curvatures, number of agents, largest curvatures).
+    # Statistics of each tree neighbour's subtree: (sum of curvatures, number of agents).
     # An agent's curvature is represented by the midpoint of its range.
-    behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]
+    behind: Mapping[AgentId, tuple[float, int]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +72,8 @@ def choose_anchored_parameters(
         delta=delta,
         spread=spread,
         limit=spread,
-        largest=column.top[0] / total,
-        behind={j: middles / total for j, (middles, _, _) in column.behind.items()},
+        largest=column.mid_max / total,
+        behind={j: middles / total for j, (middles, _) in column.behind.items()},
     )
 
 
@@ -110,78 +98,13 @@ def choose_plain_parameters(column: GoodStatistics, contract: GoodsRules, scalar
         spread=max(abs(1.0 - g) for g in ends),
         limit=echo_contraction_bound(ends, 1.0 / n, scalar),
         largest=1.0 / n,
-        behind={j: agents / n for j, (_, agents, _) in column.behind.items()},
+        behind={j: agents / n for j, (_, agents) in column.behind.items()},
         stretch=stretch,
     )
 
 
-def choose_weighted_parameters(
-    column: GoodStatistics, contract: GoodsRules, scalar: bool
-) -> VariantParameters:
-    """Choose the parameters of the "weighted" variant. An agent's weight is proportional to the midpoint of
-    its curvature range, up to a cap.
-
-    In symbols, w_i = min(cap, s mid_i). The default price scale is delta = max hi_i/w_i.
-
-    Raises:
-        ValueError: for a cap that is not below 1/2, or with which the weights cannot sum to 1.
-    """
-    cap = float(contract.get("cap", DEFAULT_WEIGHT_CAP))
-    if not 0 < cap < 0.5 or cap * column.agents < 1:
-        raise ValueError(
-            f"variant 'weighted': no weights of {column.agents} agents below a cap of {cap} sum to 1; "
-            "expected a cap below 1/2 and at least 1/N"
-        )
-    scale, capped = scale_weights_under_cap(column.mid_sum, column.top, cap)
-    low, high = 1.0 - column.ratio, 1.0 + column.ratio
-    # The default price scale is the largest ratio of an agent's upper curvature bound to its weight, over
-    # both capped and uncapped agents.
-    delta = float(contract.get("delta", high * max(1.0 / scale, column.top[0] / cap)))
-    # An agent's contraction bound depends on its weight w and on the ratio m / (w * price scale), where m is
-    # the midpoint of its curvature range. List (ratio, weight) for each agent whose weight is capped. All
-    # other agents have the same ratio, so one entry covers them.
-    groups = [(mid / (cap * delta), cap) for mid in column.top[:capped]]
-    if capped < len(column.top):
-        groups.append((1.0 / (scale * delta), min(cap, scale * column.top[capped])))
-    weight = min(cap, scale * column.mid)
-
-    def subtree_weight(middles: float, largest: tuple[float, ...]) -> float:
-        return scale * middles - math.fsum(max(0.0, scale * mid - cap) for mid in largest)
-
-    return VariantParameters(
-        weight=weight,
-        rest=1.0 - weight,
-        delta=delta,
-        spread=max(max(abs(1.0 - g * low), abs(1.0 - g * high)) for g, _ in groups),
-        limit=max(echo_contraction_bound((g * low, g * high), w, scalar) for g, w in groups),
-        largest=max(w for _, w in groups),
-        behind={j: subtree_weight(middles, largest) for j, (middles, _, largest) in column.behind.items()},
-    )
-
-
-def scale_weights_under_cap(total: float, top: tuple[float, ...], cap: float) -> tuple[float, int]:
-    """Scale the agents' weights so that they sum to 1 and none exceeds ``cap``. Return the scale factor and
-    the number of agents at the cap.
-
-    With the factor s, agent i has the weight min(cap, s mid_i), where mid_i is the midpoint of its curvature
-    range.
-
-    Args:
-        total: the sum of all midpoints.
-        top: the largest midpoints in descending order: all of them, or more than can be capped.
-        cap: a number below 1 for which a solution exists.
-    """
-    capped = 0
-    while True:
-        scale = (1.0 - capped * cap) / (total - math.fsum(top[:capped]))
-        # Allow for rounding: if all other agents are capped, the last weight may equal the cap exactly.
-        if capped == len(top) or scale * top[capped] <= cap * (1.0 + 1e-12):
-            return scale, capped
-        capped += 1
-
-
 def echo_contraction_bound(ends: tuple[float, float], weight: float, scalar: bool) -> float:
-    """Return the contraction bound of an agent with weight w in the "plain" and "weighted" variants.
+    """Return the contraction bound of an agent with weight w in the "plain" variant.
 
     It is the maximum of |1-G| + G w/(1-w) over G in ``ends``. If the curvature is a matrix, the two terms are
     maximised separately.
@@ -196,6 +119,5 @@ def echo_contraction_bound(ends: tuple[float, float], weight: float, scalar: boo
 # rules, and a flag that is true if the curvature is a scalar and false if it is a matrix.
 VARIANTS = {
     "anchored": choose_anchored_parameters,
-    "weighted": choose_weighted_parameters,
     "plain": choose_plain_parameters,
 }

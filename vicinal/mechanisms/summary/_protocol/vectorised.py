@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import Block
 
 _IMPLEMENTED_RULES = """
-    capacities features at_most solver eta learning variant parameters cap delta unguaranteed own_scales
+    capacities features at_most solver eta learning variant parameters delta unguaranteed own_scales
     stopping.rule stopping.tolerance stopping.scale stopping.max_rounds
 """
 

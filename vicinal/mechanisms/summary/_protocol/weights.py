@@ -10,16 +10,15 @@ best response beta have Lipschitz constant 1/kappa. The constant of row y_i is a
 D is the tree's diameter and
 
     anchored           L_i = max over G of |1-G| (1-w_i) / (1 - w_i + w_i G)   <=  max |1-G|
-    plain, weighted    L_i = max over G of |1-G| + G w_i/(1-w_i).
+    plain              L_i = max over G of |1-G| + G w_i/(1-w_i).
 
 The maxima are at the ends of the interval. If L = max_i L_i < 1, then with kappa = L^(-1/D) each round
 shrinks the distance to the Nash message by the factor L^(1/D). If L = 0, beta^(D+1) is constant. At kappa = 1
 every constant is at most 1, so the residual |beta(m) - m| never grows.
 
 **Choice of parameters.** Anchored: delta = sum of mid_j and w_i = mid_i / delta. Then G lies in [1-c_i,
-1+c_i] and L <= max c_i, so only each agent's own condition number matters. Weighted: w_i = min(cap, s mid_i),
-with s such that the weights sum to 1, and delta = max hi_i/w_i, so that G <= 1. Plain: w_i = 1/N and delta =
-1.02 N max hi / 2.
+1+c_i] and L <= max c_i, so only each agent's own condition number matters. Plain: w_i = 1/N and
+delta = 1.02 N max hi / 2.
 
 **From the residual to the allocation.** Let all residuals be at most r in the norm at kappa = 1. Expand n_i^j
 = B_i^j + residual along the tree. Each demand passes at most D-1 residuals, so A_i equals the sum of the
@@ -62,12 +61,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.summary._protocol.variants import (
-    DEFAULT_WEIGHT_CAP,
-    VARIANTS,
-    GoodStatistics,
-    count_curvatures_needed,
-)
+from vicinal.mechanisms.summary._protocol.variants import VARIANTS, GoodStatistics
 from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
 if TYPE_CHECKING:
@@ -216,7 +210,7 @@ def compute_parameters(
     Args:
         tree: the result of a convergecast of all agents' contributions.
         own: this agent's contribution.
-        contract: the public rules, with ``variant`` and optionally ``cap`` and ``delta``.
+        contract: the public rules, with ``variant`` and optionally ``delta``.
         public: whether the goods are public.
 
     Raises:
@@ -319,9 +313,7 @@ def compute_shared_parameters(
 ) -> SummaryParameters:
     """Compute the parameters that all agents share, from curvature bounds with one row per agent."""
     maxima = np.hstack([high, -low, (high - low) / (high + low)]).max(axis=0)
-    largest = np.sort(0.5 * (low + high), axis=0)[::-1][
-        : count_curvatures_needed(rules.get("cap", DEFAULT_WEIGHT_CAP))
-    ]
+    largest = (0.5 * (low + high)).max(axis=0, keepdims=True)
     tree = ConvergecastResult(
         total=tuple(map(math.fsum, np.hstack([low, high]).T.tolist())),
         maxima=(float(not separable), *maxima.tolist()),
@@ -346,7 +338,7 @@ def _statistics_of_good(tree: ConvergecastResult, bounds: CurvatureBounds, k: in
     columns = bounds.low.size
     low, high = tree.total[k], tree.total[columns + k]
     behind = {
-        j: (0.5 * (branch.total[k] + branch.total[columns + k]), branch.agents, branch.largest[k])
+        j: (0.5 * (branch.total[k] + branch.total[columns + k]), branch.agents)
         for j, branch in tree.behind.items()
     }
     return GoodStatistics(
@@ -357,8 +349,8 @@ def _statistics_of_good(tree: ConvergecastResult, bounds: CurvatureBounds, k: in
         high_max=tree.maxima[1 + k],
         low_min=-tree.maxima[1 + columns + k],
         ratio=tree.maxima[1 + 2 * columns + k],
-        top=tree.largest[k],
-        others=math.fsum(middles for middles, _, _ in behind.values()),
+        mid_max=tree.largest[k][0],
+        others=math.fsum(middles for middles, _ in behind.values()),
         behind=behind,
     )
 

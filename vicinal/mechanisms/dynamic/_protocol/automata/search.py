@@ -47,7 +47,7 @@ def search_automata(
     """Yield the error of each attempt, with its automaton if no deviation from that can gain a tenth of the
     tolerance. ``table`` is the solution on the grid, if there is one.
     """
-    max_gain = 0.1 * settings.tolerance * settings.reward_scale(game)
+    max_gain = 0.1 * settings.tolerance * game.largest_reward
     for start, rule, merging in _list_starts(game, settings, grid, table):
         known = start
         errors: list[float] = []

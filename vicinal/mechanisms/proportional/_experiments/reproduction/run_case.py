@@ -65,7 +65,6 @@ def run_market_case(case: MarketCase) -> MarketRun:
         "answers": case.answers,
         "power": case.power,
         "resource": RESOURCE_AGENT_ID,
-        "safeguarded": True,
         "stopping": {"tolerance": 1e-9},
     }
     graph: nx.DiGraph = nx.DiGraph()
