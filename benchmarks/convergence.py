@@ -79,7 +79,7 @@ TABLES = {
             "binary tree of 1,023": ["summary-tree-1023"],
             "binary tree of 31, one dominant agent": [DOMINATED],
         },
-        choices("mechanism.variant", "anchored", "plain"),
+        choices("mechanism.variant", "anchored"),
     ),
     "networks": Table(
         scenarios(

@@ -485,7 +485,7 @@ ANCHORED_TREES = {
         if name != "tree 1023" or share == 0.95
     ],
 )
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 def test_anchored_is_exact_after_diameter_plus_one_rounds(name, kind, share):
     tree, rng = Tree(ANCHORED_TREES[name]), np.random.default_rng(2)
     k = uneven(rng.uniform(0.2, 5.0, tree.size), (share,) if share else ())
@@ -511,7 +511,7 @@ def test_anchored_is_exact_after_diameter_plus_one_rounds(name, kind, share):
         assert allocation[D - 2] > 1e-9 * np.abs(x).max()
 
 
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
     """Test that convergence takes the expected number of rounds when agents misjudge their utilities'
     curvatures by factors of 0.7 to 1.4.
@@ -532,7 +532,7 @@ def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
         assert 0.9 * low <= relative_rounds(mechanism) <= 1.1 * high
 
 
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 @pytest.mark.parametrize("seed", range(3))
 def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
     tree = Tree(random_tree(60, seed))
@@ -558,7 +558,7 @@ def test_plain_play_of_utilities_that_are_not_quadratic():
     assert np.linalg.norm(mechanism.allocation(m) - x) <= 1e-6 * np.linalg.norm(x)
 
 
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 @pytest.mark.parametrize("seed", range(2))
 def test_anchored_play_of_two_goods_that_do_not_separate(kind, seed):
     """Test that the anchored variants converge for two non-separable goods with condition number 4.

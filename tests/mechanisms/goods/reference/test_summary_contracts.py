@@ -211,7 +211,7 @@ def test_residual_bounds_the_allocation_error(instance):
         assert worst > factor / 5  # the bound on the allocation error is tight within a factor of 5
 
 
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 def test_two_goods_that_do_not_separate(kind):
     for graph in (GRAPHS["random"], GRAPHS["dense"]):
         v = rotated(len(graph), 2, 0.5, 2.0, 1)
@@ -266,7 +266,7 @@ def test_every_variant_passes_all_checks(kind, name, utilities):
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-@pytest.mark.parametrize("kind", VARIANTS[2:])
+@pytest.mark.parametrize("kind", VARIANTS[1:])
 def test_two_non_separable_goods_pass_all_checks(kind):
     graph = GRAPHS["path"]
     arguments = conformance_arguments(graph, rotated(len(graph), 2, 0.5, 2.0, 1), kind)
