@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).parent
-NEWEST = HERE / "f8a9f245"
+NEWEST = HERE / "04bfc9af"
 
 
 def name_stored(path):

@@ -15,9 +15,7 @@ from vicinal._cli.entry_point import main
 
 RUNS = sorted(HERE.glob("*/runs/*"))
 FAILED_RUNS = sorted(file.parent for file in HERE.glob("*/failed/*/result.json"))
-# Checking these needs cvxpy, which `make test` does not install.
-NEED_CVXPY = {"flows", "goods-against-arrows", "goods-on-arrows"}
-CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name not in NEED_CVXPY]
+CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST)]
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
 
