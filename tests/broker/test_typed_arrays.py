@@ -96,7 +96,7 @@ def test_a_retransmission_holds_two_messages_of_the_raised_limit():
 def test_the_fast_decoder_of_checked_bodies_gives_what_the_full_one_does(array):
     wire = codec.WireFormat(typed_arrays=True)
     payload = codec.encode(codec.Prefix("run", "a", 0, wire=wire), 0, 0, "kind", [array])
-    (fast,), (full,) = codec.decode_checked_body(payload), codec.decode(payload, wire).body
+    (fast,), (full,) = codec.decode_checked(payload).body, codec.decode(payload, wire).body
     assert (type(fast), fast.dtype, fast.shape, fast.flags) == (
         type(full),
         full.dtype,

@@ -26,7 +26,11 @@ def create_node(name="a", stored=(), **callbacks):
     config = build_setup([("a", "b")], agent)[0].configs[name]
     sent = []
     port = Port(
-        config, 0, lambda to, payload: sent.append(codec.decode_checked(payload)), stored, **callbacks
+        config,
+        0,
+        lambda to, parcel: sent.append(codec.decode_checked(parcel.to_bytes())),
+        stored,
+        **callbacks,
     )
     return Node(port, 0, float), port, sent
 

@@ -12,6 +12,7 @@ from tests.node.process.memory_broker import RunningHost, configs_of
 from tests.node.process.virtual_time import UNIX_START, in_virtual_time
 from vicinal.node._arrays.references import load_arrays
 from vicinal.node._async import limits
+from vicinal.node._async.parcels import ArrivedParcel
 from vicinal.node._driver.status import AgentStatus, decode_status
 from vicinal.node._process.async_agents import history_log
 from vicinal.node._process.async_agents.clock import LabClock, RunClock
@@ -19,6 +20,7 @@ from vicinal.node._process.async_agents.greeting import REPEAT_SECONDS
 from vicinal.node._process.async_agents.outbox import Outbox
 from vicinal.node._process.async_agents.reports import report_estimate, sample_number
 from vicinal.node._process.async_agents.start_wave import JOINING_SECONDS
+from vicinal.node._process.async_agents.steps import AgentTasks, Spinning
 from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 from vicinal.node.protocol._rules.async_rules import ASYNC_DRIVER, ASYNC_KIND, REPORTS_ESTIMATE
 from vicinal.node.protocol.errors import AgentError
@@ -230,18 +232,28 @@ async def test_a_step_may_send_up_to_the_limits_and_a_flood_is_dropped_whole(mon
     monkeypatch.setattr(limits, "MAX_MESSAGES_PER_INSTANT", 3)
     monkeypatch.setattr(limits, "MAX_BYTES_PER_INSTANT", 10)
     sent = []
-    outbox = Outbox(configs_of()["a"], None, lambda *message: sent.append(message), lambda: outbox.commit({}))
+    spins = []
+    tasks = AgentTasks(lambda error, where: spins.append(error))
+
+    def publish(topic, parcel):
+        sent.append((topic, parcel.to_bytes()))
+
+    outbox = Outbox(configs_of()["a"], None, publish, lambda: outbox.commit({}), tasks)
     for floods in (False, True, False):
-        assert [outbox.add_message("b", bytes(size)) for size in sizes] == [None] * len(sizes)
+        for size in sizes:
+            outbox.add_message("b", ArrivedParcel(bytes(size)))
         if floods:
-            assert "agent b" in outbox.add_message("b", b"x")
+            with pytest.raises(Spinning, match="agent b"):
+                outbox.add_message("b", ArrivedParcel(b"x"))
         await asyncio.sleep(0)
+    assert len(spins) == 1
     assert sent == [("test/a/to/b", bytes(size)) for size in sizes] * 2
 
 
 async def test_a_change_of_the_store_is_saved_without_any_message(tmp_path):
     def open_outbox():
-        return Outbox(configs_of()["a"], str(tmp_path), print, lambda: outbox.commit({"key": b"\x01"}))
+        config, tasks = configs_of()["a"], AgentTasks(print)
+        return Outbox(config, str(tmp_path), print, lambda: outbox.commit({"key": b"\x01"}), tasks)
 
     outbox = open_outbox()
     outbox.note_store_change()
