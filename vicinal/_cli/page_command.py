@@ -20,6 +20,10 @@ if TYPE_CHECKING:
     import argparse
     import socket
 
+    from vicinal._show.page.event_stream import UpdateBroadcaster
+    from vicinal._show.page.gallery import RunGallery
+    from vicinal._standing.service.ledger_view import LedgerView
+
 DESCRIPTION = """Serve a local web page that shows a run: the graph, the agents' states and allocations,
 convergence, a timeline of faults and a replay slider. A run in progress is shown live, without affecting it.
 For a folder of runs, the page shows the newest run, or all runs with --list. For the state folder of an
@@ -156,14 +160,9 @@ def _has_ledgers(path: Path, arguments: argparse.Namespace) -> bool:
 
 
 async def _serve_ledgers(folder: Path, sock: socket.socket) -> None:
-    from vicinal._show.page.server import serve_until_cancelled
     from vicinal._standing.service.ledger_view import LedgerView
 
-    await serve_until_cancelled(
-        LedgerView(folder),
-        sock,
-        lambda url: _print_notice(f"page: {url}  (ledgers in {folder}; Ctrl-C to stop)"),
-    )
+    await _serve(LedgerView(folder), sock, f"ledgers in {folder}")
 
 
 def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
@@ -191,18 +190,21 @@ def _save_page(run_dir: Path, file: Path) -> int:
 
 async def _serve_run_list(folder: Path, sock: socket.socket) -> None:
     from vicinal._show.page.gallery import RunGallery
+
+    await _serve(RunGallery(folder), sock, f"runs in {folder}")
+
+
+async def _serve(
+    shown: UpdateBroadcaster | RunGallery | LedgerView, sock: socket.socket, subject: str
+) -> None:
+    """Serve a page until the task is cancelled, and print its address once it answers."""
     from vicinal._show.page.server import serve_until_cancelled
 
-    await serve_until_cancelled(
-        RunGallery(folder),
-        sock,
-        lambda url: _print_notice(f"page: {url}  (runs in {folder}; Ctrl-C to stop)"),
-    )
+    def print_address(url: str) -> None:
+        sys.stdout.write(f"page: {url}  ({subject}; Ctrl-C to stop)\n")
+        sys.stdout.flush()
 
-
-def _print_notice(text: str) -> None:
-    sys.stdout.write(text + "\n")
-    sys.stdout.flush()
+    await serve_until_cancelled(shown, sock, print_address)
 
 
 async def _serve_run(
@@ -212,7 +214,6 @@ async def _serve_run(
     from vicinal._show.page import scene
     from vicinal._show.page.event_stream import UpdateBroadcaster
     from vicinal._show.page.run_follower import RunFollower
-    from vicinal._show.page.server import serve_until_cancelled
 
     async with contextlib.AsyncExitStack() as stack:
         if options is not None:
@@ -225,11 +226,7 @@ async def _serve_run(
         if not follower.live and follower.outcome is None:
             sys.stderr.write(f"warning: {run_dir}: the run did not finish; showing its partial record\n")
         broadcaster = UpdateBroadcaster(follower)
-        serving = asyncio.create_task(
-            serve_until_cancelled(
-                broadcaster, sock, lambda url: _print_notice(f"page: {url}  ({run_dir}; Ctrl-C to stop)")
-            )
-        )
+        serving = asyncio.create_task(_serve(broadcaster, sock, str(run_dir)))
         try:
             await asyncio.shield(serving)
         except asyncio.CancelledError:

@@ -4,6 +4,7 @@ import re
 import shutil
 import sys
 from importlib import metadata
+from operator import eq, ge, gt, le, lt, ne
 from pathlib import Path
 
 from vicinal._base.system.installation import advise_installing_cvxpy, install_command, install_extra_command
@@ -14,6 +15,7 @@ from vicinal.broker.transport import BrokerError
 
 # Matches a requirement: the name, the version bounds, and an optional marker that names an extra.
 _REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:;\s*(?P<marker>.*))?\Z")
+_COMPARISONS = {">=": ge, "<=": le, "==": eq, "!=": ne, "<": lt, ">": gt}
 _BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
 _EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
 _ENVIRONMENT_CONDITION = re.compile(r"(sys_platform|python_version)\s*([<>=!]+)\s*['\"]([^'\"]+)['\"]")
@@ -108,15 +110,7 @@ def version_satisfies(version: str, bounds: str) -> bool:
         actual, required = _version_numbers(version), _version_numbers(bound)
         width = max(len(actual), len(required))
         actual, required = actual + (0,) * (width - len(actual)), required + (0,) * (width - len(required))
-        holds = {
-            ">=": actual >= required,
-            "<=": actual <= required,
-            "==": actual == required,
-            "!=": actual != required,
-            "<": actual < required,
-            ">": actual > required,
-        }
-        if not holds[operator]:
+        if not _COMPARISONS[operator](actual, required):
             return False
     return True
 

@@ -39,6 +39,7 @@ from vicinal.errors import UserError
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner._launch.hosts.host_groups import warn_of_fallback
+from vicinal.runner._launch.hosts.placement import require_host_count
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -411,8 +412,7 @@ def validate_for_containers(
     refuse_masked_sums(loaded, "containers", "they publish their results through the broker")
     if loaded.spec.faults is not None:
         loaded.spec.faults.warn_of_ignored_timing("in containers", warn)
-    if hosts is not None and not 1 <= hosts <= len(loaded.agents):
-        raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    require_host_count(hosts, len(loaded.agents))
     warn_of_fallback(loaded, hosts or len(loaded.agents), warn)
     if not 1 <= days <= 3650:
         raise UserError(f"days = {days}: expected 1 to 3650")

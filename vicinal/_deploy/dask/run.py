@@ -36,7 +36,7 @@ from vicinal.runner._launch.broker_users import connection_credentials, create_b
 from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, uses_local_delivery, warn_of_fallback
 from vicinal.runner._launch.hosts.host_layout import HostLayout
-from vicinal.runner._launch.hosts.placement import place_agents
+from vicinal.runner._launch.hosts.placement import place_agents, require_host_count
 from vicinal.runner._launch.hosts.start_message import build_start_message, tag_with_launch_id
 from vicinal.runner._launch.hosts.start_tree import plan_start_tree
 from vicinal.runner._launch.launchers import open_files
@@ -183,8 +183,7 @@ def _validate_options(loaded: LoadedScenario, listen: str | None, options: api.O
         raise UserError("[faults]: fault injection is not supported with --workers; remove the section")
     if loaded._has_async_agents and loaded.spec.mechanism.intercept:
         raise UserError(f"mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
-    if options.hosts is not None and not 1 <= options.hosts <= len(loaded.agents):
-        raise UserError(f"hosts = {options.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    require_host_count(options.hosts, len(loaded.agents))
     address = api.select_broker_address(loaded, options)
     if address is not None and listen is not None:
         raise UserError(f"--listen {listen}: applies only to the embedded broker; omit --listen or --broker")

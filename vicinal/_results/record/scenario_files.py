@@ -13,7 +13,6 @@ from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal.errors import UserError
 from vicinal.node._user_code.modules.bundle import digest_files
 from vicinal.node.secret_values import SECRET_TAG, SecretValues, locate_secret_values
-from vicinal.topologies._python_api.indented_json import dump_indented
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
 
 if TYPE_CHECKING:
@@ -94,4 +93,4 @@ def _add_seed(text: str, seed: int) -> str:
     if sections.get("seed", 0) == seed:
         return text
     sections["seed"] = seed
-    return dump_indented(sections) if "\n" in text else json.dumps(sections)
+    return json.dumps(sections, indent=2 if "\n" in text else None)

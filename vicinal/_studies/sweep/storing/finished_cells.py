@@ -21,7 +21,7 @@ from vicinal._base.system.portability import lock_file
 from vicinal._results.record.measurements.arrow import to_arrow_file
 from vicinal._results.record.run_files.directory import advise_writable_out
 from vicinal._studies.sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
-from vicinal._studies.sweep.planning.grid import SweepCell
+from vicinal._studies.sweep.planning.grid import SweepCell, list_cells
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
@@ -57,6 +57,12 @@ def read_manifest(directory: Path | None) -> dict[str, Any]:
             f"{path}: not a sweep manifest ({error}); choose another {spell_option('out')}"
         ) from None
     return stored
+
+
+def read_requested_runs(manifest: Mapping[str, Any]) -> tuple[Grid, list[SweepCell]]:
+    """Return the grid and the runs of the latest call that a manifest records."""
+    grid = {key: tuple(values) for key, values in manifest.get("grid", {}).items()}
+    return grid, list_cells(grid, manifest.get("seeds", ()))
 
 
 def spell_resuming(directory: Path) -> str:

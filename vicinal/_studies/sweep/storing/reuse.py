@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._studies.sweep.options import CELLS_FILE
-from vicinal._studies.sweep.planning.grid import list_cells
-from vicinal._studies.sweep.storing.finished_cells import FORMAT
+from vicinal._studies.sweep.storing.finished_cells import FORMAT, read_requested_runs
 from vicinal._studies.sweep.storing.row_notices import announce_unfinished_sweep
 from vicinal.errors import UserError
 
@@ -77,8 +76,7 @@ def begin_sweep(
 
 def _count_latest_runs(finished: FinishedCells) -> tuple[int, int]:
     """Return how many runs of the folder's latest call have finished, and how many it has in all."""
-    grid = {key: tuple(values) for key, values in finished.manifest.get("grid", {}).items()}
-    cells = list_cells(grid, finished.manifest.get("seeds", ()))
+    _, cells = read_requested_runs(finished.manifest)
     return sum(cell in finished.done for cell in cells), len(cells)
 
 

@@ -7,12 +7,12 @@ from vicinal._base.notice import Notice
 from vicinal._caller.request.notices import log_notice
 from vicinal._results.record.measurements.arrow import nullable_column, open_with_checksums
 from vicinal._studies.sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
-from vicinal._studies.sweep.planning.grid import list_cells
 from vicinal._studies.sweep.storing.finished_cells import (
     LINES_KEY,
     count_finished_lines,
     read_finished_cells,
     read_manifest,
+    read_requested_runs,
 )
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
@@ -64,9 +64,7 @@ def _rebuild_table(directory: Path, written: pa.Table | None) -> pa.Table | None
     if not ((directory / MANIFEST_FILE).is_file() and (directory / CELLS_FILE).is_file()):
         return None
     try:
-        stored = read_manifest(directory)
-        grid = {key: tuple(values) for key, values in stored.get("grid", {}).items()}
-        cells = list_cells(grid, stored.get("seeds", ()))
+        grid, cells = read_requested_runs(read_manifest(directory))
         rows = list(label_rows(read_finished_cells(directory), cells, grid))
     except UserError as error:
         if written is None:

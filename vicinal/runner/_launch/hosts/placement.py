@@ -3,10 +3,18 @@
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal.errors import UserError
+
 if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.topologies import LoadedScenario
+
+
+def require_host_count(hosts: int | None, agents: int) -> None:
+    """Raise ``UserError`` unless so many agents can be placed on the stated number of hosts."""
+    if hosts is not None and not 1 <= hosts <= agents:
+        raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
 
 
 def place_agents(loaded: LoadedScenario, hosts: int) -> list[list[str]]:
