@@ -30,18 +30,19 @@ class CurrentValues:
     Unpickling makes the settings, and assigns to each variable that has another value after an import.
 
     Args:
-        can_send: whether a value can be pickled. Any other is left to the import, and is compared.
+        values: those that may differ from what an import gives.
+        changed: those that are known to. They may be too large for a digest to show it.
     """
 
-    def __init__(self, code: AgentCode, can_send: Callable[[object], bool]) -> None:
-        self._values = [x for x in list_module_values(code) if can_send(x.value)]
-        self._settings = _list_number_settings()
+    def __init__(self, values: Iterable[ModuleValue], changed: Iterable[ModuleValue]) -> None:
+        self._values = [(*x, _digest(x.value)) for x in values] + [(*x, None) for x in changed]
+        self._settings = list_number_settings()
 
     def __bool__(self) -> bool:
         return bool(self._values or self._settings)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _assign, ([(*x, _digest(x.value)) for x in self._values], self._settings)
+        return _assign, (self._values, self._settings)
 
 
 def list_module_values(code: AgentCode) -> list[ModuleValue]:
@@ -93,9 +94,9 @@ def _list_function_state(function: FunctionType) -> Iterator[tuple[tuple[str | i
             yield ("__closure__", k, "cell_contents"), value
 
 
-def _list_number_settings() -> list[Callable[[], object]]:
-    """Return functions that repeat what the program has set in ``decimal`` and with ``np.seterr``."""
-    settings: list[Callable[[], object]] = []
+def list_number_settings() -> list[functools.partial[object]]:
+    """Return calls that repeat what the program has set in ``decimal`` and with ``np.seterr``."""
+    settings: list[functools.partial[object]] = []
     if np.geterr() != _DEFAULT_ERROR_MODES and np.geterrcall() is None:
         settings.append(functools.partial(np.seterr, **np.geterr()))
     if decimal := sys.modules.get("decimal"):
@@ -110,7 +111,7 @@ def _digest(value: object) -> str:
 
 
 def _assign(
-    values: Iterable[tuple[str, Any, object, str]], settings: Iterable[Callable[[], object]]
+    values: Iterable[tuple[str, Any, object, str | None]], settings: Iterable[Callable[[], object]]
 ) -> object:
     for apply in settings:
         apply()

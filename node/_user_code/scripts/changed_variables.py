@@ -22,12 +22,13 @@ type ModuleVariable = tuple[str, str]
 
 
 def list_changed_variables(variables: Collection[ModuleVariable]) -> list[ModuleVariable]:
-    """Return those whose name the script assigns to, and to which a new import gives another value.
-
-    If that import fails, all with such a name count as changed.
-    """
+    """Return those whose name the script assigns to, and to which a new import gives another value."""
     assigned = list_names_in_targets(vars(sys.modules["__main__"])) if variables else set()
-    suspects = sorted({(module, name) for module, name in variables if name in assigned})
+    return list_unlike_import(sorted({(module, name) for module, name in variables if name in assigned}))
+
+
+def list_unlike_import(suspects: list[ModuleVariable]) -> list[ModuleVariable]:
+    """Return the variables to which a new import gives another value, or all if that import fails."""
     if not suspects or (imported := _digest_in_new_process(suspects)) is None:
         return suspects
     live = _digest_variables(suspects)

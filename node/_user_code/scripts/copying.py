@@ -9,7 +9,7 @@ from vicinal._base.user_errors import as_user_error
 from vicinal.errors import UserError
 from vicinal.node._user_code.classes import find_name
 from vicinal.node._user_code.imports import import_object
-from vicinal.node._user_code.own_variables.current_values import CurrentValues
+from vicinal.node._user_code.own_variables.current_values import CurrentValues, list_module_values
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX, function_name
 from vicinal.node._user_code.shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.source_files import is_bundled, is_user_file
@@ -17,8 +17,8 @@ from vicinal.node._user_code.source_files import is_bundled, is_user_file
 if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
 
-# A larger value is seldom a setting, and every process would get it although its import makes it too.
-_MAX_MODULE_VALUE_BYTES = 2**20
+# Every process would get a larger value although its import makes it too, so a new import is asked first.
+_SMALL_VALUE_BYTES = 2**20
 
 
 def copy_script_code(
@@ -52,18 +52,29 @@ def copy_script_code(
 def find_current_values(code: AgentCode, input_tables: Sequence[object] = ()) -> CurrentValues:
     """Return the values of the user's modules that some code mentions, as far as they can be sent."""
 
-    def can_send(value: object) -> bool:
+    def can_send(value: object, max_bytes: int | None) -> bool:
         if type(value) in (int, float, bool, type(None)):
             return True
         from vicinal.node._user_code.scripts.pickler import NotCopyable, ScriptPickler
 
         try:
-            ScriptPickler(_MAX_MODULE_VALUE_BYTES).make_copy(value, input_tables)
+            ScriptPickler(max_bytes).make_copy(value, input_tables)
         except NotCopyable:
             return False
         return True
 
-    return CurrentValues(code, can_send)
+    small, large = [], []
+    for variable in list_module_values(code):
+        if can_send(variable.value, _SMALL_VALUE_BYTES):
+            small.append(variable)
+        elif can_send(variable.value, None):
+            large.append(variable)
+    if large:
+        from vicinal.node._user_code.scripts.changed_variables import list_unlike_import
+
+        changed = list_unlike_import([(x.module, str(x.path[0])) for x in large])
+        large = [x for x in large if (x.module, x.path[0]) in changed]
+    return CurrentValues(small, large)
 
 
 def copy_value(

@@ -5,7 +5,6 @@ literal, names a node, or belongs to a variable that the user has declared publi
 """
 
 import ast
-import contextlib
 import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
@@ -53,16 +52,6 @@ class SecretTexts:
     def allow(self, value: object) -> None:
         """Count the texts in a value as public, such as the names of nodes."""
         self._public_texts.update(_list_texts(value))
-
-    @contextlib.contextmanager
-    def allow_for_now(self, key: object) -> Iterator[None]:
-        """Count the texts of a dict's key as public while it is written, but not what an object holds."""
-        added = set(_list_texts(key)) - self._public_texts
-        self._public_texts |= added
-        try:
-            yield
-        finally:
-            self._public_texts -= added
 
     def keep(self, values: Mapping[str, str]) -> None:
         """Take over what an earlier project has held back, because its code still reads those names."""

@@ -44,6 +44,8 @@ from vicinal.node._user_code.source_files import is_user_file, is_users_module
 from vicinal.node.secret_values import SECRET_VALUES_FILE, SecretValues
 
 if TYPE_CHECKING:
+    from functools import partial
+
     from vicinal.node._user_code.scripts.secret_texts import SecretTexts
 
 USE_MODULE = "move it to a module beside the script, and import it from there"
@@ -121,6 +123,12 @@ class ModuleWriter:
         label = f"{self.add(module, module.__name__)}.{name}"
         self._blocks[label] = _Block(_LAST, f"{label} = {self._speller.spell(value, label)}{_PRESENT}")
         self._speller.written[label] = None
+
+    def add_calls(self, calls: Iterable[partial[object]]) -> None:
+        """Add lines that make these calls before all else."""
+        for call in calls:
+            text = self._speller.spell_call(call.func, call.args, call.keywords, call.func.__name__)
+            self._blocks[text] = _Block((-1, 0), f"{text}  # as the program had set it")
 
     def finish(self, header: str, declared: Iterable[type] = ()) -> str:
         """Return the module's text. It also declares these classes with ``vicinal.message``."""

@@ -108,6 +108,14 @@ class ValueSpeller:
             self._secrets.allow(str(value))
         elif kind in (nx.Graph, nx.DiGraph):
             self._secrets.allow(list(value))
+        elif kind is decimal.Context:
+            self._secrets.allow(value.rounding)
+        return self.spell_call(function, arguments, keywords, label)
+
+    def spell_call(
+        self, function: object, arguments: Iterable[object], keywords: Mapping[str, object], label: str
+    ) -> str:
+        """Return the text of a call."""
         parts = [self.spell(part, label) for part in arguments]
         parts += [f"{key}={self.spell(part, label)}" for key, part in keywords.items()]
         return _join(f"{self.spell(function, label)}(", parts, ")")
@@ -136,16 +144,12 @@ class ValueSpeller:
             return f"complex({self.spell(value.real, label)}, {self.spell(value.imag, label)})"
         return f'float("{text}")' if isinstance(value, float) and not math.isfinite(value) else text
 
-    def _spell_key(self, key: object, label: str) -> str:
-        with self._secrets.allow_for_now(key):
-            return self.spell(key, label)
-
     def _spell_collection(self, value: Any, label: str) -> str:
         kind = type(value)
         if not value:
             self.written[label] = None
         if kind is dict:
-            entries = (f"{self._spell_key(key, label)}: {self.spell(x, label)}" for key, x in value.items())
+            entries = (f"{self.spell(key, label)}: {self.spell(x, label)}" for key, x in value.items())
             return _join("{", entries, "}")
         is_text_set = kind in (set, frozenset) and all(isinstance(part, str) for part in value)
         parts = [self.spell(part, label) for part in (sorted(value) if is_text_set else value)]
@@ -172,6 +176,9 @@ def _find_call(value: Any) -> _Call | None:
     kind = type(value)
     if kind in _ONE_CALL_TYPES:
         return kind, value.__reduce__()[1], {}
+    if kind is decimal.Context:
+        traps = [signal for signal, is_trapped in value.traps.items() if is_trapped]
+        return kind, (), {"prec": value.prec, "rounding": value.rounding, "traps": traps}
     if kind is collections.defaultdict:
         return kind, [value.default_factory, dict(value)], {}
     if kind is collections.OrderedDict:

@@ -26,6 +26,7 @@ _OPENS_FILE = re.compile(
 # These do only if they belong to a library. An agent's own `load` may well be a power.
 _MAY_OPEN_FILE = ("open", "load", "save", "glob")
 _CHANGES_SETTING = re.compile(r"seed|^set|[cC]onfig")
+_NUMBER_SETTING = re.compile(r"\b(seterr|setcontext|getcontext)\b")  # which the written module repeats
 # These have no setting on which a result depends.
 _WITHOUT_SETTINGS = ("vicinal", "networkx", "builtins", "logging")
 
@@ -141,6 +142,8 @@ def describe_lost_settings(packages: Iterable[str], code: str) -> Iterator[str]:
     for source in list_sources(script):
         for node in list_nodes(source):
             if (target := _find_setting(node)) is None:
+                continue
+            if _NUMBER_SETTING.search(ast.unparse(target)) and _NUMBER_SETTING.search(code):
                 continue
             root = _find_root(target)
             library = _find_library(script.get(root))

@@ -125,7 +125,7 @@ STEPPING = """
 @pytest.mark.processes
 def test_setting_that_the_processes_lack_fails_a_run_and_a_sweep(user_module):
     module = user_module(STEPPING)
-    module.STEP = bytes(2**21)  # which is too large to be sent
+    module.STEP = bytes(2**26)  # which is too large to be sent
     assert "STEP has another value here" in vicinal.run(EDGE, module.step).verdict
     with pytest.raises(vicinal.VicinalError, match="STEP has another value here"):
         vicinal.sweep(EDGE, module.step, seeds=2, jobs=2, lockstep=True)

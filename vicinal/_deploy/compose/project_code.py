@@ -17,6 +17,7 @@ from vicinal.node._user_code.classes import FOREIGN, find_class
 from vicinal.node._user_code.given_code import get_given_objects
 from vicinal.node._user_code.imports import ask_for_guard, import_object
 from vicinal.node._user_code.modules.bundle import UserCodeBundle, collect_user_files
+from vicinal.node._user_code.own_variables.current_values import list_number_settings
 from vicinal.node._user_code.own_variables.unread import hide_unread_values
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.scripts import surroundings
@@ -102,7 +103,9 @@ def _write_code(
     homes = _list_modules_of_inputs(loaded, sections)
     for name in homes:
         writer.add(sys.modules[name], name)
-    if foreign or homes or any(path.startswith(SCRIPT_PREFIX) for path in classes):
+    settings = list_number_settings() if loaded._runs_function or writer.values else []
+    writer.add_calls(settings)
+    if foreign or homes or settings or any(path.startswith(SCRIPT_PREFIX) for path in classes):
         _import_agent_through(module, renamed["mechanism"], writer)
     imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
     # The second pass is for the values that the program has changed in its modules.

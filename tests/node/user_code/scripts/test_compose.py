@@ -1,5 +1,6 @@
 """Test that ``vicinal.compose`` writes a project that gives the values of the call, or refuses."""
 
+import decimal
 import json
 import os
 import subprocess
@@ -10,6 +11,7 @@ from importlib import metadata
 from pathlib import Path
 
 import networkx as nx
+import numpy as np
 import pytest
 
 import vicinal
@@ -405,6 +407,23 @@ def test_notices_name_what_the_containers_may_lack(case, monkeypatch):
     for text in ("value of rate", "`random.seed(1)`", "uses argv", "calls open(f'{x}.txt')", "rules.key"):
         assert text in notices
     assert "np.random.seed" not in notices  # the agent draws nothing from NumPy
+
+
+@pytest.mark.extended("imports the code in a new process")
+def test_a_project_repeats_the_scripts_settings_of_numbers(case):
+    source = """
+        import decimal
+        decimal.getcontext().prec = 3
+        decimal.getcontext().rounding = decimal.ROUND_CEILING
+        np.seterr(divide="raise")
+        def f(x):
+            return f"{1 / decimal.Decimal(3)} {np.geterr()['divide']}"
+        """
+    with decimal.localcontext(), np.errstate():
+        _, notices = case(source)
+    assert "do not run" not in notices
+    with decimal.localcontext(), np.errstate():
+        assert set(run_project().values.values()) == {"0.334 raise"}
 
 
 HELPERS = """

@@ -41,7 +41,7 @@ import dataclasses
 @dataclasses.dataclass
 class Login:
     password: str
-TABLE = {"a": [("user", "Bearer " + KEY.strip())], "b": {KEY[1:], KEY[2:]}}
+TABLE = {"a": [("user", "Bearer " + KEY.strip())], "b": {KEY[1:], KEY[2:]}, KEY[3:]: 1}
 RAW, ARRAY, LOGIN = KEY.encode() + b"\\xff", np.array(KEY.split()), Login(KEY)
 closure = (lambda held: lambda: held)(KEY[::-1])
 def f(x, default=KEY.upper()):
@@ -51,7 +51,7 @@ def f(x, default=KEY.upper()):
 
 def test_a_text_that_is_no_literal_is_held_back_wherever_it_is_nested(case):
     study, notices = case(READ + NESTED)
-    for text in (KEY[2:], KEY[::-1], KEY.upper()):
+    for text in (KEY[3:], KEY[::-1], KEY.upper()):
         assert list_files_with(text) == [VALUES]
     (line,) = (line for line in notices.splitlines() if "secrets/values.json" in line)
     assert {"TABLE", "RAW", "ARRAY", "LOGIN", "held", "default"} <= set(re.findall(r"\w+", line))
@@ -63,18 +63,18 @@ def test_a_text_that_is_no_literal_is_held_back_wherever_it_is_nested(case):
     assert result.notices == []
 
 
-def test_numbers_keys_nodes_literals_and_short_texts_stay_in_the_code(script, compose):
+def test_numbers_nodes_literals_and_short_texts_stay_in_the_code(script, compose):
     study = script("""
         import decimal, networkx as nx
         graph = nx.path_graph([f"household-{k}" for k in range(2)])
         FIRST, RATE = min(graph), decimal.Decimal(len(graph)) / 14
-        TABLE = {(f"computed-{k}", k): [k * 10**9, f"no-{k}", max("a literal text", "")] for k in range(2)}
+        TABLE = {(f"key-{k}", k): [k * 10**9, f"no-{k}", max("a literal text", "")] for k in range(2)}
         def agent(config):
             yield Say(1)
             return repr([FIRST, RATE, TABLE])
         """)
     assert "secret" not in compose(study.graph, study.agent)
-    assert all(x in read_code() for x in ("household-0", "computed-1", "a literal text", "0.14285714"))
+    assert all(x in read_code() for x in ("household-0", "key-1", "a literal text", "0.14285714"))
     assert not VALUES.parent.exists()
 
 
