@@ -1,10 +1,12 @@
 """In a simulation each agent has its own variables, and no test passes because of that."""
 
 import asyncio
+import collections
 import functools
 import gc
 import heapq
 import itertools
+import os
 import random
 import shlex
 import sys
@@ -12,6 +14,7 @@ import time
 import types
 import uuid
 import weakref
+from unittest import mock
 
 import pytest
 
@@ -160,12 +163,17 @@ def build_counting_agent(holders):
     return agent
 
 
-@pytest.mark.parametrize("call", [search, explore, simulate])
+def step(agent, *always, **options):
+    with vicinal.Simulation(PATH, agent, duration=1, always=always, **options) as simulation:
+        simulation.run_until(lambda net: net.states)
+        simulation.advance(0.1)
+
+
+@pytest.mark.parametrize("call", [search, explore, simulate, step])
 def test_a_test_that_judges_through_a_variable_sees_all_agents(call):
-    holders = []
-    agent = build_counting_agent(holders)
+    agent = build_counting_agent([])
     failure = catch_failure(call, agent, nobody_has_company)
-    assert (failure.check, holders) == ("nobody_has_company", [])
+    assert failure.check == "nobody_has_company"
     assert "pass variables={'holders': 'own'}" in str(failure)
     call(agent, nobody_has_company, variables={"holders": "own"})
     assert_replays(failure, agent=agent)
@@ -474,3 +482,99 @@ def test_an_agent_takes_each_command_of_its_test_once():
             fire = True
             simulation.advance(0.2)
         assert simulation.states[0]["shots"] == 2
+
+
+def test_a_stepped_simulation_repeats_its_crashes_with_shared_variables():
+    def build_agent(restarted):
+        async def agent(node):
+            if node.store.get("started"):
+                node.state["company"] = len(restarted)
+                restarted.append(node.id)
+            node.store["started"] = True
+            await asyncio.sleep(9)
+
+        return agent
+
+    simulation = vicinal.Simulation(PATH, build_agent([]), always=[nobody_has_company])
+    simulation.advance(0.1)
+    for agent in range(2):
+        simulation.kill(agent, down=0.1)
+    assert "all agents shared restarted" in str(catch_failure(simulation.advance, 1))
+
+
+def test_a_virtual_run_is_repeated_with_shared_variables():
+    options = {"virtual": True, "always": [nobody_has_company], "out": False}
+    advice = {"mechanism.variables": {"holders": "own"}}
+    result = vicinal.run(PATH, build_counting_agent([]), **options)
+    assert (result.passed, f"pass overrides={advice}" in result.notices[0]) == (False, True)
+    assert vicinal.run(PATH, build_counting_agent([]), overrides=advice, **options).passed
+
+
+@pytest.mark.parametrize("with_mock", [False, True])
+def test_repetitions_do_no_harm_to_a_test_that_steps_a_plant(with_mock, capsys):
+    def build_agent(squares, report):
+        async def agent(node):
+            await asyncio.sleep(0.2)
+            report(squares.setdefault(2, 4))
+            node.state["company"] = squares[2] != node.state.get("level")
+            await asyncio.sleep(9)
+
+        return agent
+
+    report = mock.Mock() if with_mock else print
+    with vicinal.Simulation(PATH, build_agent({}, report), always=[nobody_has_company]) as simulation:
+        simulation.advance(0.1)
+        for state in simulation.states.values():
+            state["level"] = 4
+        simulation.advance(1)
+    assert (report.call_count if with_mock else capsys.readouterr().out.count("4")) == 3
+
+
+def test_a_simulation_shares_what_its_test_reads_however_agents_fill_it():
+    heap, rows, bonus = [], {0: [], 1: []}, collections.defaultdict(int)
+
+    async def agent(node):
+        heapq.heappush(heap, node.id + bonus[node.id])
+        for row in rows.values():
+            row.append(1)
+        await asyncio.sleep(9)
+
+    simulation = vicinal.Simulation(PATH, agent, duration=1)
+    simulation.advance(0.1)
+    assert (sorted(heap), rows) == ([0, 1, 2], {0: [1, 1, 1], 1: [1, 1, 1]})
+    assert len(bonus) == 3
+    simulation.kill(0, down=0.1)
+    assert "read heap, rows," in catch_failure(simulation.run).reason  # they have outlasted the crash
+
+
+def test_recorders_in_a_table_stay_the_tests_in_a_search():
+    class Recorder:
+        def __init__(self):
+            self.events = []
+
+        def record(self, event):
+            self.events.append(event)
+
+        def count(self):
+            return len(self.events)
+
+    recorders = {k: Recorder() for k in range(3)}
+
+    async def agent(node):
+        recorders[node.id].record("start")
+
+    search(agent)
+    assert all(recorder.count() >= 2 for recorder in recorders.values())
+
+
+def test_a_lock_in_the_environment_breaks(monkeypatch):
+    monkeypatch.setenv("VICINAL_TEST_HOLDER", "")  # so that the process loses it afterwards
+
+    async def agent(node):
+        if not os.environ["VICINAL_TEST_HOLDER"]:
+            os.environ["VICINAL_TEST_HOLDER"] = str(node.id)
+            node.state["holds"] = True
+        await asyncio.sleep(9)
+
+    assert catch_failure(explore, agent).check == "one_holder"
+    assert os.environ["VICINAL_TEST_HOLDER"] == ""

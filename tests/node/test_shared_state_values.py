@@ -17,7 +17,6 @@ import pytest
 from scipy import sparse
 
 from vicinal.node._user_code.shared_state import digests
-from vicinal.node._user_code.shared_state.contents import fingerprint
 
 
 class Box:
@@ -52,7 +51,7 @@ def is_users(cls):
 
 
 digest = partial(digests.digest_value, is_users=is_users)
-watch = partial(fingerprint, is_users=is_users)
+watch = partial(digest, opens_libraries=False)
 
 
 def build_plain_values():
@@ -138,18 +137,6 @@ def sees_change(reduce, value, index):
     before = reduce(value)
     value[index] = -1
     return reduce(value) != before
-
-
-def test_the_watch_reads_a_thousand_parts_and_the_length_of_the_rest():
-    assert [sees_change(watch, [0] * 2000, index) for index in (998, 999)] == [True, False]
-    assert watch([0] * 2000) != watch([0] * 2001)
-    assert sees_change(watch, np.zeros(4095), 4093)
-    assert sees_change(watch, np.zeros(8000), 7996)
-
-
-def test_a_repeated_part_does_not_use_up_the_watch():
-    repeated, last = [0] * 600, [0]
-    assert sees_change(lambda _: watch([repeated, repeated, last]), last, 0)
 
 
 def test_a_digest_reads_up_to_its_limits_and_the_length_of_the_rest(monkeypatch):

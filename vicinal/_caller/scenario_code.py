@@ -6,6 +6,8 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import Notice
+from vicinal.errors import RunFailed
 from vicinal.node._process.cut_off_threads import describe_cut_off_threads
 from vicinal.node._user_code.classes import FOREIGN, find_class
 from vicinal.node._user_code.scripts.copying import copy_script_code, copy_value
@@ -34,14 +36,29 @@ def separate_variables(loaded: LoadedScenario, warn: Callable[[str], None]) -> I
     paths = list_scenario_agent_code(loaded)
     with ExitStack() as stack:
         if paths and not loaded._has_async_agents:  # a simulation sees to its own
-            from vicinal.node._user_code.own_variables.variables import Variables
+            from vicinal.node._user_code.own_variables.variables import Variables, name_places
 
             variables = Variables(paths, agents=len(loaded.graph) + bool(find_world(loaded.rules)))
             stack.callback(_give_notices, variables, threading.enumerate(), warn)
             stack.enter_context(variables.use())
+            if len(loaded.graph) > 1 and (judges := variables.share_judges()):
+                stack.enter_context(_explain_failure(name_places(judges), warn))
         if paths and len(loaded.graph) > 1:
             stack.enter_context(watch_torch_settings(paths, warn))
         yield
+
+
+@contextmanager
+def _explain_failure(shared: str, warn: Callable[[str], None]) -> Iterator[None]:
+    try:
+        yield
+    except RunFailed:
+        text = (
+            f"the agents read {shared} only to raise an exception, so in one process they share one copy, "
+            "through which a test can watch them all. If each is meant to have its own, use a local variable"
+        )
+        warn(Notice("shared-state", text))
+        raise
 
 
 def _give_notices(

@@ -20,10 +20,10 @@ import tempfile
 import threading
 import weakref
 import zlib
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Sequence
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType, MappingProxyType, MethodType, ModuleType
-from typing import IO, Any, override
+from typing import IO, TYPE_CHECKING, Any, override
 
 import numpy as np
 
@@ -31,6 +31,9 @@ from vicinal.node._user_code.own_variables.generators import is_generator
 from vicinal.node._user_code.own_variables.recipes import reduce_users_object
 from vicinal.node._user_code.shared_state.digests import is_global_generator
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.own_variables.uses import Use
 
 _MIN_MAPPED_BYTES = 2**14  # a smaller array is copied sooner than mapped; a plain choice
 _ALIGNMENT = 64
@@ -101,6 +104,24 @@ def is_constant(value: Any, kept: Container[int]) -> bool:
         "sentinel",
     )
     return is_code or is_global_generator(value) or str(kind.__module__).partition(".")[0] in _KEPT_PACKAGES
+
+
+def is_only_looked_at(value: Any, uses: Sequence[Use], kept: Container[int]) -> bool:
+    """Return whether these uses leave a variable as it is, and hand on only constants from its value."""
+    if any(use.assigns for use in uses):
+        return False
+    if type(value) in (list, dict, set) and all(use.looks for use in uses):
+        items = (*value, *value.values()) if type(value) is dict else value
+        return all(is_constant(item, kept) for item in items)
+    return is_constant(value, kept)
+
+
+def is_reordered_by_copying(value: Any) -> bool:
+    """Recognise a set whose copy would iterate in another order. One of texts has no lasting order."""
+    if type(value) is not set or list(value) == list(set(iter(value))):
+        return False
+    members = (x for item in value for x in (item if type(item) is tuple else [item]))
+    return all(isinstance(x, int | float | np.number) for x in members)
 
 
 class Copies:

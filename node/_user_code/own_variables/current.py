@@ -1,9 +1,9 @@
 """Run an agent's steps with its own variables. Every agent's process imports this, so it needs little."""
 
 import contextlib
-import operator
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextvars import ContextVar
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -15,17 +15,27 @@ if TYPE_CHECKING:
 CURRENT: ContextVar[Variables | None] = ContextVar("variables", default=None)
 
 
+@dataclass(slots=True)
+class Slot:
+    """A value that waits to be put into a variable.
+
+    Attributes:
+        swap: assigns to the variable, and returns its previous value, which the slot keeps meanwhile.
+    """
+
+    swap: Callable[[Any], Any]
+    value: Any
+
+
 class OwnVariables:
     """The values that one incarnation of an agent has in some variables.
 
     Args:
-        swaps: for each variable, a function that assigns to it and returns its previous value.
         lock: keeps runs in other threads away from these variables.
     """
 
-    def __init__(self, swaps: list[Callable[[Any], Any]], values: list[Any], lock: RLock) -> None:
-        self.swaps = swaps
-        self.values = values
+    def __init__(self, slots: Iterable[Slot], lock: RLock) -> None:
+        self.slots = list(slots)
         self._lock = lock
         self._is_inside = False
 
@@ -33,24 +43,30 @@ class OwnVariables:
         """Call a function with these values in the variables."""
         if self._is_inside:
             return function(*arguments)
-        with self._lock:  # this repeats `swapped_in`, whose generator would cost more than many a step
-            outer = [*map(operator.call, self.swaps, self.values)]
+        with self._lock:  # this repeats `swapped_in`, whose calls would cost more than many a step
+            for slot in self.slots:
+                slot.value = slot.swap(slot.value)
             try:
                 self._is_inside = True
                 return function(*arguments)
             finally:
-                self.values = [*map(operator.call, self.swaps, outer)]
+                for slot in self.slots:
+                    slot.value = slot.swap(slot.value)
                 self._is_inside = False
 
     @contextlib.contextmanager
     def swapped_in(self) -> Iterator[None]:
         """Keep these values in the variables during the ``with`` block, which must not be nested."""
         with self._lock:
-            outer = [*map(operator.call, self.swaps, self.values)]
+            self._swap()
             try:
                 yield
             finally:
-                self.values = [*map(operator.call, self.swaps, outer)]
+                self._swap()
+
+    def _swap(self) -> None:
+        for slot in self.slots:
+            slot.value = slot.swap(slot.value)
 
 
 def start_own_variables(agent: str) -> OwnVariables | None:

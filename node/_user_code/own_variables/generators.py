@@ -1,16 +1,20 @@
 """Random generators outside the agents. With a copy of one, all agents would draw the same numbers."""
 
+import gc
 import pickle
 import random
 import sys
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
 
 import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import format_name_list
+from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION
 
+CONSTRUCTORS = ("Random", "RandomState", "default_rng", "Generator")
 _GLOBAL_GENERATOR: random.Random = vars(random)["_inst"]  # a simulation replaces the functions of the module
 
 
@@ -34,13 +38,33 @@ def read_state(generator: Any) -> object:
     return generator.get_state().tolist()
 
 
+def list_generators(value: object, is_users: Callable[[type], bool]) -> Iterator[Any]:
+    """Yield the generators in a value, or among the results that a function of ``functools.cache`` keeps."""
+    holder = gc.get_referents(value) if type(value) is CACHED_FUNCTION else value
+    return filter(is_generator, list_parts(holder, is_users))
+
+
+def name_stream(generator: Any) -> str:
+    """Return a text that is the same for two generators that have been seeded alike and are equally far.
+
+    How far a generator of NumPy is does not matter, and a Mersenne Twister counts only blocks of 624 words.
+    """
+    if isinstance(generator, random.Random):
+        return str(hash(random.Random.getstate(generator)[1][:-1]))
+    if hasattr(generator, "bit_generator"):
+        return repr(generator.bit_generator.seed_seq)
+    if type(generator).__name__ == "RandomState":
+        return str(hash(tuple(generator.get_state(legacy=False)["state"]["key"].tolist())))
+    return str(generator.initial_seed())
+
+
 def describe_common_draws(draws: Mapping[str, Collection[str]], least_agents: int = 2) -> Notice | None:
     """Return the notice that fails a run if several agents have drawn from their copies of one generator.
 
     Args:
-        draws: the label of a generator -> the agents that have drawn from it.
+        draws: the label of a generator, and perhaps a line with its stream -> the agents that drew from it.
     """
-    labels = sorted(label for label, agents in draws.items() if len(agents) >= least_agents)
+    labels = sorted({key.partition("\n")[0] for key, agents in draws.items() if len(agents) >= least_agents})
     if not labels:
         return None
     text = (

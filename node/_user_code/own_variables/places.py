@@ -1,13 +1,16 @@
 """List the variables that the agents' code can reach, each with a way to exchange its value."""
 
 import functools
+import os
+import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from types import CellType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._user_code.own_variables.uses import Use, list_uses
+from vicinal.node._user_code.own_variables.uses import Use, list_uses, only_add, only_judge
+from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.variables import read_cell
 
 if TYPE_CHECKING:
@@ -44,6 +47,11 @@ class Place:
         """Whether code visibly changes the variable or its value."""
         return any(use.writes for use in self.uses)
 
+    @property
+    def is_judge(self) -> bool:
+        """Whether code changes it, and reads it only to raise an exception, as a test of all agents does."""
+        return self.is_written and only_judge(self.uses) and any(use.is_asserted for use in self.uses)
+
     def has_name(self, name: str) -> bool:
         """Return whether this is the variable's label, perhaps without its module or class."""
         return self.label == name or self.label.endswith(f".{name}")
@@ -67,7 +75,8 @@ class Places:
         self.attributes = defaultdict[str, list[Use]](list)
         self._names = defaultdict[int, set[str]](set)  # under which the code knows a holder
         self._mentions: list[tuple[Place, Use, FunctionType]] = []
-        for function in code.functions:
+        entry_points = list(entry_points)
+        for function in _list_called_functions(code, entry_points):
             self._add_function(function)
         self._looks_up_names = any(x.scope == "global" and x.name in ("getattr", "vars") for x in self.uses)
         for module in code.modules.values():
@@ -80,13 +89,19 @@ class Places:
         for value in values:  # the list grows
             if id(value) not in self.objects and len(self.objects) < _MAX_OBJECTS:
                 values += self._open(value)
+        for value in values:
+            if any(map(self._is_recorder, list_parts(value, code.is_users_class))):
+                for part in filter(self._is_recorder, list_parts(value, code.is_users_class, sys.maxsize)):
+                    self._open(part)
+        self._add_environment()
         for place, use, function in self._mentions:
             place.uses += self._follow(use, function, _MAX_CALLS)
 
     def _follow(self, use: Use, function: FunctionType, calls: int) -> list[Use]:
         """Return what happens to a value in the function or the attribute that gets it, if known."""
         if use.stored_as is not None:
-            return [x for x in self.attributes.get(use.stored_as, ()) if not x.assigns] or [use]
+            later = self.attributes.get(use.stored_as, ())
+            return [use.followed_by(x) for x in later if not x.assigns] or [use]
         if use.passed_to is None or not calls:
             return [use]
         name, key = use.passed_to
@@ -99,7 +114,7 @@ class Places:
         parameters = callee.__code__.co_varnames[is_class : callee.__code__.co_argcount]
         parameter = key if isinstance(key, str) else next(iter(parameters[key:]), "")
         uses = _list_parameter_uses(callee, parameter)
-        return [x for inner in uses for x in self._follow(inner, callee, calls - 1)] or [use]
+        return [use.followed_by(y) for x in uses for y in self._follow(x, callee, calls - 1)] or [use]
 
     def _open(self, value: Any) -> Iterable[object]:
         """Add the variables in a partial or in an object of the user's, and return what it holds."""
@@ -116,6 +131,23 @@ class Places:
         self._add_attributes(value, type(value).__name__, owners)
         attributes: dict[str, object] = vars(value)
         return attributes.values()
+
+    def _is_recorder(self, value: object) -> bool:
+        """Recognise a further object of the user's, which code changes only by adding to its attributes."""
+        if id(value) in self.objects or not self._is_plain(value):
+            return False
+        uses = (self.attributes.get(name, ()) for name in vars(value))
+        written = [x for x in uses if any(use.writes for use in x)]
+        return bool(written) and all(map(only_add, written))
+
+    def _add_environment(self) -> None:
+        """Add the table behind ``os.environ``, if code changes it and reads it."""
+        uses = [x for x in self.uses if x.name == "environ"] + [
+            _ANY_USE for x in self.uses if x.name == "getenv"
+        ]
+        if any(use.writes for use in uses) and not only_add(uses):
+            table = vars(os.environ)
+            self._add(table, "_data", "os.environ", _access_entry(table, "_data")).uses += uses
 
     def _add_function(self, function: FunctionType) -> None:
         code, namespace = function.__code__, function.__globals__
@@ -214,14 +246,36 @@ class Places:
 
     def _is_plain(self, value: object) -> bool:
         """Recognise an object of the user's that keeps all its state in its ``__dict__``."""
-        bases = [base for base in type(value).__mro__ if base.__name__ not in NEUTRAL_BASES]
-        is_users = bool(bases) and all(map(self._code.is_users_class, bases))
-        return is_users and not any("__slots__" in vars(base) for base in bases)
+        kind = type(value)
+        if not has_only_users_bases(kind, self._code.is_users_class):
+            return False
+        return not any("__slots__" in vars(x) and x.__name__ not in NEUTRAL_BASES for x in kind.__mro__)
+
+
+def _list_called_functions(code: AgentCode, entry_points: list[object]) -> list[FunctionType]:
+    """Leave out the methods that only a test calls, such as the ``total`` of a recorder."""
+    names = {use.name for function in code.functions for use in list_uses(function.__code__)}
+    given = [x if isinstance(x, type) else type(x) for x in list_parts(entry_points, lambda cls: False)]
+    unused = set[int]()
+    for cls in () if "getattr" in names else code.classes:
+        members = {name: x for name, x in vars(cls).items() if not name.startswith("__")}
+        # A library may call the methods of a subclass, or of a class whose methods the code never calls.
+        is_plain = has_only_users_bases(cls, code.is_users_class) and not any(cls in x.__mro__ for x in given)
+        if is_plain and any(callable(x) and name in names for name, x in members.items()):
+            unused.update(id(getattr(x, "fget", x)) for name, x in members.items() if name not in names)
+            unused.difference_update(id(x) for name, x in members.items() if name in names)
+    return [function for function in code.functions if id(function) not in unused]
+
+
+def has_only_users_bases(cls: type, is_users: Callable[[type], bool]) -> bool:
+    """Return whether a class is the user's, and inherits nothing from a library."""
+    return is_users(cls) and all(is_users(base) or base.__name__ in NEUTRAL_BASES for base in cls.__mro__)
 
 
 def _list_parameter_uses(function: FunctionType, name: str) -> list[Use]:
-    uses = (use for use in list_uses(function.__code__) if use.name == name)
-    return [use for use in uses if use.scope in ("local", "cell") and not use.assigns]
+    """Return what a function does to a parameter, or nothing if that gets another value, such as a copy."""
+    uses = [x for x in list_uses(function.__code__) if x.name == name and x.scope in ("local", "cell")]
+    return [] if any(use.assigns for use in uses) else uses
 
 
 # These return functions that read and swap a variable, without running any of the user's code.

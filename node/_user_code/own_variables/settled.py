@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
-from vicinal.node._user_code.own_variables.copies import is_constant
-from vicinal.node._user_code.own_variables.places import NEUTRAL_BASES, Places
+from vicinal.node._user_code.own_variables.copies import is_only_looked_at
+from vicinal.node._user_code.own_variables.places import Places, has_only_users_bases
 from vicinal.node._user_code.shared_state.contents import list_parts
 
 
@@ -32,11 +32,9 @@ class SettledObjects:
 
     def _is_settled(self, value: object) -> bool:
         kind = type(value)
-        if kind.__hash__ is not object.__hash__ or not self._is_users_class(kind):
+        if kind.__hash__ is not object.__hash__ or not has_only_users_bases(kind, self._is_users_class):
             return False
-        bases = [base for base in kind.__mro__ if base.__name__ not in NEUTRAL_BASES]
-        if not all(map(self._is_users_class, bases)):
-            return False
+        bases = list(filter(self._is_users_class, kind.__mro__))
         if any(f"self of {base.__qualname__}" in self._changed_owners for base in bases):
             return False
         state = object.__getstate__(value)
@@ -51,9 +49,4 @@ class SettledObjects:
 
     def _is_fixed(self, name: str, value: Any) -> bool:
         uses = [x for x in self._attributes.get(name, ()) if not x.owner.startswith("self of ")]
-        if any(use.assigns for use in uses):
-            return False
-        if type(value) in (list, dict, set) and all(use.looks for use in uses):
-            items = (*value, *value.values()) if type(value) is dict else value
-            return all(is_constant(item, self._kept) for item in items)
-        return is_constant(value, self._kept)
+        return is_only_looked_at(value, uses, self._kept)

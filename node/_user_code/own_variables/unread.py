@@ -3,14 +3,14 @@
 import contextlib
 import copy
 import re
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Sequence
 from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import numpy as np
 
-from vicinal.node._user_code.own_variables.current import OwnVariables
+from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
 from vicinal.node._user_code.own_variables.places import UNSET, Place
 from vicinal.node._user_code.own_variables.variables import Variables
 from vicinal.node._user_code.shared_state.contents import list_parts
@@ -22,7 +22,7 @@ def hide_unread_values(paths: Sequence[str], objects: Sequence[object] = ()) -> 
     variables = Variables(paths, objects, agents=1)
     values = {note.swap: _blank_note(note) for note in variables.notes}
     values |= {place.swap: UNSET for place in _list_namesakes(variables)}
-    with OwnVariables(list(values), list(values.values()), variables.lock).swapped_in():
+    with OwnVariables(map(Slot, values, values.values()), variables.lock).swapped_in():
         yield
 
 
@@ -53,6 +53,9 @@ def _blank(value: Any, outer: set[int]) -> object:
         blank = copy.copy(value)
         for key, item in value.items():
             blank[key] = _blank(item, outer)
+            # A key may be private too, and these tables do not miss it.
+            if type(value) is Counter or (type(value) is defaultdict and value.default_factory is type(item)):
+                del blank[key]
         return blank
     return value
 

@@ -8,9 +8,8 @@ may change the value and may depend on it, so that each agent gets a copy.
 import dis
 import functools
 import itertools
-import math
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from types import CodeType
 from typing import Literal, NamedTuple
@@ -33,17 +32,19 @@ _LETTERS = {
     **dict.fromkeys(("STORE_GLOBAL", "STORE_DEREF"), "="),
     **dict.fromkeys(("POP_TOP", "RETURN_VALUE"), ";"),
     **dict.fromkeys(("GET_ITER", "TO_BOOL", "UNPACK_SEQUENCE"), "I"),
+    **dict.fromkeys(("POP_JUMP_IF_NONE", "POP_JUMP_IF_NOT_NONE"), "N"),
     "BINARY_SLICE": "G",
     "DELETE_SUBSCR": "D",
 }  # and "G" gets an item, "A" is an operator such as `+=`, and ".name " gets an attribute
 ADDING_METHODS = ("append", "appendleft", "add", "extend", "update", "put", "put_nowait")
-_PATH = r"(?:G|\.setdefault \(|\.\w+ )*?"
-_ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|remove|pop|setdefault|set) \("
-_NOTE = re.compile(rf"({_PATH})(?:{_ADDS};|\.(?:append|appendleft|extend) |A[S=]|S)")
-_WRITE = re.compile(
-    rf"{_PATH}(?:{_ADDS}|\.(?:pop\w*|remove|insert|sort|reverse|setdefault|fill) \(|A[S=]|S|D)"
-)
-_LOOK = re.compile(r"G(?!A)|I|\.(?:get|items|keys|values|index|count|copy) \(")
+_STORING_METHODS = {f".{name} " for name in (*ADDING_METHODS, "setdefault")}
+# "H" is a call of one of those that hands over the value of a variable, which its owner may still read.
+_STEP = r"G|\.setdefault [(H]|\.\w+ "
+_PATH = rf"(?:{_STEP})*?"
+_ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|remove|pop|setdefault|set) [(H]"
+_NOTE = re.compile(rf"({_PATH})({_ADDS};|\.(?:append|appendleft|extend) |A[S=]|S)")
+_WRITE = re.compile(rf"{_PATH}(?:{_ADDS}|\.(?:pop\w*|insert|sort|reverse|fill) \(|A[S=]|S|D)")
+_LOOK = re.compile(r"G(?!AS)|I|N|\.(?:get|items|keys|values|index|count|copy) \(")
 _SUM = re.compile(r"(?:G|\.get \()?\?+")
 _LOOKING_FUNCTIONS = {"len", "sum", "min", "max", "sorted", "list", "tuple", "set", "dict", "enumerate"}
 
@@ -58,6 +59,7 @@ class Use(NamedTuple):
         is_asserted: whether it is in an ``assert``, or in the test of an ``if`` that raises an exception.
         passed_to: if it is an argument, the name that is called, and its position or keyword.
         stored_as: if it is assigned to an attribute of ``self``, the name of that.
+        alias: if it is assigned to a local variable, the name of that.
     """
 
     scope: Scope
@@ -68,6 +70,11 @@ class Use(NamedTuple):
     is_asserted: bool = False
     passed_to: tuple[str, int | str] | None = None
     stored_as: str | None = None
+    alias: str | None = None
+
+    def followed_by(self, inner: Use) -> Use:
+        """Return this use, continued by one of the variable that gets its value."""
+        return inner._replace(scope=self.scope, name=self.name, owner=self.owner, tail=self.tail + inner.tail)
 
     @property
     def assigns(self) -> bool:
@@ -87,27 +94,48 @@ class Use(NamedTuple):
 
 def only_add(uses: Sequence[Use]) -> bool:
     """Return whether code only adds to a variable, so that nothing in it can come back to an agent."""
-    least_stored = math.inf  # the depths are counted in items and attributes
-    deepest_changed = -1
+    changed, stored_in = set[str](), set[str]()  # the paths of parts of the value
     for use in uses:
-        if use.assigns:
-            least_stored = least_stored if use.stores_literal else 0
-        elif note := _NOTE.match(use.tail):
-            depth = len(re.findall(r"G|\.", note[1]))
-            if not note[0].endswith(("AS", "A=")):
-                deepest_changed = max(deepest_changed, depth)
-            if note[0].endswith("S") and not use.stores_literal:
-                least_stored = min(least_stored, depth + 1)
-        else:
+        if use.assigns or (use.tail == "N" and not any(x.assigns for x in uses)):
+            continue
+        if not (note := _NOTE.match(use.tail)):
             return False
-    # After `boxes[i] = mine`, another agent's `boxes[i].append(x)` would change a local variable.
-    return bool(uses) and deepest_changed < least_stored
+        path, action = re.sub(r"\.setdefault [(H]", "G", note[1]), note[2]
+        if not action.startswith("A"):
+            changed.add(path)
+        if ".setdefault H" in note[1]:
+            return False
+        if action.endswith("H;") or (action == "S" and not use.stores_literal):
+            stored_in.add(path)
+    # After `box = mine` or `boxes[i] = mine`, what another agent adds would change a local variable.
+    if changed and any(use.assigns and not use.stores_literal for use in uses):
+        return False
+    return bool(uses) and not any(x != path and x.startswith(path) for x in changed for path in stored_in)
+
+
+def only_judge(uses: Sequence[Use]) -> bool:
+    """Return whether code reads a variable at most to raise an exception."""
+    others = [use for use in uses if not use.is_asserted]
+    return not others or only_add(others)
 
 
 @functools.lru_cache(maxsize=4096)
 def list_uses(function_code: CodeType) -> list[Use]:
-    """Return the mentions of all variables and attributes, also those in inner functions."""
-    return [use for code in list_nested_code(function_code) for use in _list_own_uses(code)]
+    """Return the mentions of all variables and attributes, also those in inner functions.
+
+    After ``mine = log[i]``, a use of ``mine`` counts as one of ``log``, unless ``mine`` gets another value.
+    """
+    uses = [use for code in list_nested_code(function_code) for use in _list_own_uses(code)]
+    local = [use for use in uses if use.scope in ("local", "cell")]
+    assignments = Counter(use.name for use in local if use.assigns)
+
+    def follow(use: Use, seen: frozenset[str]) -> list[Use]:
+        if use.alias is None or use.alias in seen or assignments[use.alias] > 1:
+            return [use]
+        later = (x for x in local if x.name == use.alias and not x.assigns)
+        return [use.followed_by(y) for x in later for y in follow(x, seen | {use.alias})] or [use]
+
+    return [x for use in uses for x in follow(use, frozenset(function_code.co_freevars))]
 
 
 def _list_own_uses(code: CodeType) -> Iterator[Use]:
@@ -118,6 +146,10 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
         chains[_find_start(instruction) or k].append(k)
     for chain in chains.values():
         letters = [_spell(instructions[k]) for k in chain]
+        for index, (method, call) in enumerate(itertools.pairwise(letters), 1):
+            is_held = re.match("LOAD_(FAST|DEREF|GLOBAL|ATTR)", instructions[chain[index] - 1].opname)
+            if method in _STORING_METHODS and call == "(" and is_held:
+                letters[index] = "H"
         before = instructions[chain[0] - 1]
         stores_literal = "A" in letters or before.opname.startswith(("LOAD_CONST", "LOAD_SMALL", "BUILD_"))
         for index, k in enumerate(chain):
@@ -132,6 +164,7 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
                 continue  # the assignment has its own entry
             first = index - 2 if letters[index - 1] == "A" else index  # in `a.b += 1`, where `b` is loaded
             owner = instructions[chain[first - 1] if first > 0 else chain[0] - 1].argval
+            is_passed_on = re.fullmatch(_PATH, tail)
             yield Use(
                 _SCOPES[scope],
                 instruction.argval,
@@ -139,8 +172,9 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
                 tail,
                 stores_literal,
                 instruction.line_number in asserting_lines,
-                None if tail else _find_callee(instructions, k),
-                None if tail else _find_attribute_of_self(instructions, k),
+                _find_callee(instructions, chain[-1]) if is_passed_on else None,
+                _find_attribute_of_self(instructions, chain[-1]) if is_passed_on else None,
+                _find_alias(instructions, chain[-1]) if is_passed_on else None,
             )
 
 
@@ -149,6 +183,14 @@ def _is_stored_back(instructions: Sequence[dis.Instruction], end: int, load: dis
     stores = [x for x in instructions if x.opname.startswith("STORE") and x.line_number == load.line_number]
     target = instructions[end + 1 : end + 2 + (load.opname == "LOAD_ATTR")]
     return len(stores) == 1 and target[-1].argval == load.argval
+
+
+def _find_alias(instructions: Sequence[dis.Instruction], k: int) -> str | None:
+    match instructions[k : k + 2]:
+        # In `f(x := log)`, a copy lies between them.
+        case [value, store] if store.opname in ("STORE_FAST", "STORE_DEREF"):
+            return str(store.argval) if store.offset == value.end_offset else None
+    return None
 
 
 def _find_attribute_of_self(instructions: Sequence[dis.Instruction], k: int) -> str | None:
@@ -194,7 +236,7 @@ def _list_instructions(code: CodeType) -> list[dis.Instruction]:
     fused = [
         x for x, y in pairs if x and (x.opname not in _IGNORED_OPERATIONS or (y and y.opname == "TO_BOOL"))
     ]
-    loaded_at = {_find_start(x) for x in fused if x.opname.startswith("LOAD_")}
+    loaded_at = {_find_start(x) for x in fused if re.match("LOAD_(?!ATTR)", x.opname)}
     for k, instruction in enumerate(fused):
         operations = re.findall(r"[A-Z]+_FAST", instruction.opname)
         if len(operations) < 2:

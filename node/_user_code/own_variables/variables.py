@@ -6,6 +6,7 @@ variable                                        treatment
 a constant, or a flat table that is only read   left alone
 only added to, as by ``log.append(x)``          stays the user's
 large and not visibly changed, or not copyable  shared, and compared at the end
+read only to raise an exception                 one copy for all, after ``share_judges``
 any other                                       copied for each start, and swapped in each step
 ==============================================  ==============================================
 """
@@ -26,13 +27,19 @@ import numpy as np
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import format_name_list
 from vicinal.node._user_code.own_variables import generators
-from vicinal.node._user_code.own_variables.copies import Copies, TooLarge, is_constant
-from vicinal.node._user_code.own_variables.current import CURRENT, OwnVariables
+from vicinal.node._user_code.own_variables.copies import (
+    Copies,
+    TooLarge,
+    is_constant,
+    is_only_looked_at,
+    is_reordered_by_copying,
+)
+from vicinal.node._user_code.own_variables.current import CURRENT, OwnVariables, Slot
 from vicinal.node._user_code.own_variables.places import Place, Places
 from vicinal.node._user_code.own_variables.settled import SettledObjects
 from vicinal.node._user_code.own_variables.updates import Update
 from vicinal.node._user_code.own_variables.uses import ADDING_METHODS, only_add
-from vicinal.node._user_code.shared_state.contents import fingerprint, is_opaque_iterator, list_parts
+from vicinal.node._user_code.shared_state.contents import is_opaque_iterator, list_parts
 from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, AgentCode
 
@@ -96,7 +103,9 @@ class Variables:
         self._agents = agents
         self._also_copied = also_copied
         self._running = weakref.WeakSet[OwnVariables]()
-        self._given_generators: list[tuple[str, dict[str, object]]] = []  # by agent
+        self._started: list[tuple[str, dict[str, object], dict[Place, Slot]]] = []  # to count their draws
+        self._common: dict[Place, Slot] = {}
+        self._undrawn: set[str] = set()  # the states of the generators in new results of caches
         self._cache_places = defaultdict[object, set[Place]](set)
         self._cache_makers: dict[object, Callable[[], object]] = {}
         self._results: dict[int, tuple[object, Copies | None]] = {}  # of caches, by address
@@ -109,6 +118,8 @@ class Variables:
             self._take_copies()
             self._copy_aliases()
         self._may_seed = any(use.name == "seed" and use.tail.startswith("(") for use in places.uses)
+        makes_generators = any(use.name in generators.CONSTRUCTORS for use in places.uses)
+        self._lazy = list(filter(_is_filled_lazily, self.own)) if makes_generators else []
         self._runs_between_steps = not is_simulated and any(x.name in _BETWEEN_STEPS for x in places.uses)
 
     # Sorting
@@ -128,7 +139,7 @@ class Variables:
         read = {id(place.read()) for place in self.places.values() if not only_add(place.uses)}
         overlapping = _find_overlapping_arrays(place.read() for place in self.places.values())
         for place in self.places.values():
-            if self._is_fixed(place):
+            if not place.may_be_assigned and is_only_looked_at(place.read(), place.uses, self._kept):
                 self._fixed[place] = place.read()
             elif id(place.read()) in overlapping:
                 self._uncopied.append(place)
@@ -148,15 +159,6 @@ class Variables:
     def _keep_settled(self, label: str, value: object) -> None:
         if settled := self._settled.keep(value):
             self._share_uncopied(label, settled)
-
-    def _is_fixed(self, place: Place) -> bool:
-        value = place.read()
-        if place.may_be_assigned or any(use.assigns for use in place.uses):
-            return False
-        if type(value) in (list, dict, set) and all(use.looks for use in place.uses):
-            items = (*value, *value.values()) if type(value) is dict else value
-            return all(is_constant(item, self._kept) for item in items)
-        return is_constant(value, self._kept)
 
     def _is_note(self, place: Place, read: Container[int]) -> bool:
         """Recognise a value that agents only add to, by methods that are known.
@@ -188,6 +190,8 @@ class Variables:
 
     def _copy(self, value: object, *, is_limited: bool) -> Copies:
         """Return a source of copies that is known to work. ``TooLarge`` holds it if only its arrays are."""
+        if is_limited and any(map(is_reordered_by_copying, list_parts(value, self.code.is_users_class))):
+            raise TooLarge
         limit = min(_MAX_BYTES, _MAX_BYTES_FOR_ALL // self._agents) if is_limited else math.inf
         copies = self.pickle(value, limit)
         if is_limited and copies.mapped_bytes * self._agents > _MAX_MAPPED_FOR_ALL:
@@ -207,7 +211,8 @@ class Variables:
             self._watch(label, functools.partial(digest_value, value, self.code.is_users_class))
 
     def _share_uncopied(self, label: str, value: object) -> None:
-        self._watch(label, functools.partial(fingerprint, value, self.code.is_users_class))
+        is_users = self.code.is_users_class
+        self._watch(label, functools.partial(digest_value, value, is_users, opens_libraries=False))
 
     def _watch(self, label: str, summarise: Callable[[], object]) -> None:
         self._watched.append((label, summarise, summarise()))
@@ -253,7 +258,7 @@ class Variables:
             return function
 
         # A recursion goes straight to the original, since the wrappers would triple its depth.
-        swaps = [place.swap for place in self._cache_places[cached]]
+        places = self._cache_places[cached]
 
         def copy_result(*arguments: object, **keywords: object) -> object:
             if not is_constant((*arguments, *keywords.values()), self._kept):
@@ -261,7 +266,8 @@ class Variables:
             with contextlib.ExitStack() as stack:
                 if self.lock.acquire(blocking=False):  # an agent's thread would wait for its step for ever
                     stack.callback(self.lock.release)
-                    stack.enter_context(OwnVariables(swaps, [cached] * len(swaps), self.lock).swapped_in())
+                    slots = (Slot(place.swap, cached) for place in places)
+                    stack.enter_context(OwnVariables(slots, self.lock).swapped_in())
                 result = cached(*arguments, **keywords)
             if is_constant(result, self._kept):
                 return result
@@ -272,6 +278,7 @@ class Variables:
                 )
             _, copies = self._results[id(result)]
             if copies is not None and copies.generators:  # its copies would all give the same numbers
+                self._undrawn.update(repr(generators.read_state(x)) for x in copies.generators)
                 return function(*arguments, **keywords)
             return result if copies is None else copies.make()
 
@@ -291,8 +298,8 @@ class Variables:
 
     @property
     def has_generators(self) -> bool:
-        """Whether agents get copies of random generators."""
-        return bool(self._generator_states)
+        """Whether agents get copies of random generators, or may make one for a variable that is empty."""
+        return bool(self._generator_states or self._lazy)
 
     @property
     def is_written(self) -> bool:
@@ -308,6 +315,12 @@ class Variables:
         finally:
             CURRENT.reset(token)
 
+    def share_judges(self) -> list[Place]:
+        """Give all agents one copy of the variables that they read only to raise, and return those."""
+        judges = [place for place in self.own if place.is_judge]
+        self._common = dict(zip(judges, self.copy_for_all(judges).slots, strict=True)) if judges else {}
+        return judges
+
     def start_agent(
         self, agent: str, shared: Container[Place] = (), *, with_random: bool = True
     ) -> OwnVariables | None:
@@ -320,46 +333,74 @@ class Variables:
         if not (self.own or self._may_seed) or (self._agents == 1 and self._runs_between_steps):
             return None
         values, copied_generators = self._copies.make()
-        if copied_generators:
-            self._given_generators.append((agent, copied_generators))
-        own = {place.swap: x for place, x in zip(self.own, values, strict=True) if place not in shared}
+        own = {x: Slot(x.swap, value) for x, value in zip(self.own, values, strict=True) if x not in shared}
+        own |= self._common
+        if self.has_generators:
+            self._started.append((agent, copied_generators, own))
+        slots = list(own.values())
         if self._may_seed:
-            own |= generators.start_global_generators(with_random=with_random)
-        if not own:
+            slots += itertools.starmap(
+                Slot, generators.start_global_generators(with_random=with_random).items()
+            )
+        if not slots:
             return None
-        self._running.add(variables := OwnVariables(list(own), list(own.values()), self.lock))
+        self._running.add(variables := OwnVariables(slots, self.lock))
         return variables
 
     def copy_for_all(self, shared: Container[Place]) -> OwnVariables:
         """Return one new copy of some variables of ``own``."""
         values, _ = self._copies.make()
-        own = {place.swap: x for place, x in zip(self.own, values, strict=True) if place in shared}
-        return OwnVariables(list(own), list(own.values()), self.lock)
+        pairs = zip(self.own, values, strict=True)
+        return OwnVariables((Slot(place.swap, x) for place, x in pairs if place in shared), self.lock)
+
+    def note_changes(self, places: Iterable[Place]) -> dict[Place, Copies]:
+        """Take the present values of some variables. Return the previous ones of those that have changed."""
+        changed: dict[Place, Copies] = {}
+        for place in places:
+            try:
+                now = self.pickle(place.read())
+            except Exception:  # it has gained something that has no pickle, and counts as changed from now on
+                changed[place] = self.own[place]
+                continue
+            if not now.matches(self.own[place]):
+                changed[place] = self.own[place]
+                self.own[place] = now
+        return changed
 
     def pass_on_changes(self, shared: Container[Place]) -> None:
         """Give the agents what the caller has changed since, as between the steps of a simulation."""
-        changed: dict[Place, Copies] = {}
-        for place, before in self.own.items():
-            if place not in shared and not (now := self.pickle(place.read())).matches(before):
-                self.own[place] = now
-                changed[place] = before
+        changed = self.note_changes([place for place in self.own if place not in shared])
         if changed:
             self._take_copies()
-        for variables in self._running if changed else ():
-            for place, before in changed.items():
-                k = variables.swaps.index(place.swap)
+        for place, before in changed.items():
+            for slot in (x for variables in self._running for x in variables.slots if x.swap is place.swap):
                 update = Update(self._kept, self.pickle)
-                variables.values[k] = update.apply(variables.values[k], before.make(), self.own[place].make())
+                slot.value = update.apply(slot.value, before.make(), self.own[place].make())
 
     # After a run
 
     def count_draws(self) -> None:
         """Add to ``draws`` what the agents that have started since the last call have drawn from."""
-        for agent, copies in self._given_generators:
+        for agent, copies, own in self._started:
             for label, generator in copies.items():
                 if generators.read_state(generator) != self._generator_states.get(label):
                     self.draws[label].add(agent)
-        self._given_generators.clear()
+            for place in own.keys() & self._lazy:
+                for generator in self._list_made_generators(place, own[place].value):
+                    self.draws[f"{place.label}\n{generators.name_stream(generator)}"].add(agent)
+        self._started.clear()
+
+    def _list_made_generators(self, place: Place, value: object) -> Iterator[object]:
+        """Yield the generators that an agent has made for a variable, unless they are known to be unused."""
+        if self.own[place].generators:
+            return  # these are copies
+        # An object may have needed its generator only to make its data, which is known for a cache's result.
+        opens_objects = type(value) is CACHED_FUNCTION or self._agents > 1
+        for generator in generators.list_generators(
+            value, lambda x: opens_objects and self.code.is_users_class(x)
+        ):
+            if repr(generators.read_state(generator)) not in self._undrawn:
+                yield generator
 
     def watch_originals(self) -> None:
         """Fail the run if the copied variables change, because agents will run without their copies."""
@@ -413,6 +454,13 @@ class Variables:
 def name_places(places: Iterable[Place]) -> str:
     """Name the first few variables, and count the others."""
     return format_name_list(sorted({place.label for place in places}), 5)
+
+
+def _is_filled_lazily(place: Place) -> bool:
+    """Recognise a cache, or a variable that code fills if it is empty, and so means to fill once for all."""
+    tests = ("I", "N", ".get (", ".setdefault")
+    is_tested = any(test in use.tail for use in place.uses for test in tests)
+    return (is_tested and place.is_written) or type(place.read()) is CACHED_FUNCTION
 
 
 def _is_notebook(value: object) -> bool:

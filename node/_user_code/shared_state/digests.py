@@ -25,13 +25,15 @@ MAX_ARRAY_ENTRIES = 1_000_000
 
 _LONG_TEXT = 1000  # characters or bytes; a plain choice
 _SCALARS = frozenset((type(None), bool, int, float, complex, str, bytes))
+_PACKAGES_WITHOUT_CACHES = ("builtins", "functools", "itertools", "numpy", "random", "types")
 
 
-def digest_value(value: object, is_users: Callable[[type], bool]) -> str:
+def digest_value(value: object, is_users: Callable[[type], bool], *, opens_libraries: bool = True) -> str:
     """Return a digest of a value and what it holds, breadth first.
 
     Args:
         is_users: whether a class is the user's. None of its methods is called.
+        opens_libraries: whether to look into the objects that may fill a private cache when they are used.
     """
     digest = hashlib.sha256()
     parts = [value]
@@ -47,7 +49,7 @@ def digest_value(value: object, is_users: Callable[[type], bool]) -> str:
         # Whether equal constants are one object depends on how their module was loaded.
         elif type(part) in (tuple, frozenset) or opened.setdefault(id(part), position) == position:
             if len(parts) < MAX_PARTS:
-                parts.extend(_list_contents(part, is_users))
+                parts.extend(_list_contents(part, is_users, opens_libraries))
             digest.update(b"(%d)" % len(parts))
         else:
             digest.update(b"@%d" % opened[id(part)])
@@ -70,7 +72,7 @@ def _encode_member(member: Any) -> bytes:
     return b"%a," % (member if is_plain else kind.__qualname__,)
 
 
-def _list_contents(part: Any, is_users: Callable[[type], bool]) -> Iterable[object]:
+def _list_contents(part: Any, is_users: Callable[[type], bool], opens_libraries: bool) -> Iterable[object]:
     """Return what distinguishes an object from others, without caches that mere reading fills."""
     kind = type(part)
     if issubclass(kind, io.IOBase) or is_global_generator(part):
@@ -88,7 +90,9 @@ def _list_contents(part: Any, is_users: Callable[[type], bool]) -> Iterable[obje
     items = _list_items(part)
     if is_users(kind):
         return kind.__qualname__, *list_attributes(part), *(items or ())
-    return kind.__qualname__, *(_list_pickled_state(part) if items is None else items)
+    if items is None and (opens_libraries or kind.__module__.partition(".")[0] in _PACKAGES_WITHOUT_CACHES):
+        items = _list_pickled_state(part)
+    return kind.__qualname__, *(items or ())
 
 
 def is_global_generator(part: object) -> bool:

@@ -10,6 +10,9 @@ import pytest
 
 import vicinal
 from tests.runner.user_module import user_module as user_module
+from vicinal._studies.deviate.experiment import DeviateOptions, measure_deviation_gains
+from vicinal._studies.deviate.trial import ExperimentSetup
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 pytestmark = pytest.mark.shared_state
 
@@ -83,6 +86,13 @@ def run_alone(module, agent):
         ("X = {}", "y = X[0] = X.get(0, 0) + i", "y"),
         ("X = []\ndef f(a, b): a.append(1); return len(b)", "y = f([], X); f(X, [])", "y"),
         ("X = []\nclass A:\n  def __init__(self, x): self.x = x", "A(X).x.append(i)", "A(X).x"),
+        ("X = [[k] for k in range(30_000)]", "row = X[20_000]; row.append(i)", "len(row)"),
+        ("X = {0: []}", "mine = []; X[0].append(mine); X[0][0].append(i)", "mine"),
+        ("X = {}", "mine = []; X.setdefault(0, mine).append(i)", "mine"),
+        ("X = {0: []}", "(mine := X[0]).append(i)", "mine"),
+        ("X = [set(range(99))]\nfor k in X[0] - {7, 8, 33, 64}: X[0].remove(k)", "pass", "list(X[0])"),
+        ("X = None", "global X; X = X or random.Random(i)", "X.random()"),
+        ("X = None", "global X; X = random.Random(0)", "X.random()"),
         ("X = np.zeros(100_000)", "X[i] = 1", "X.sum()"),
         ("import networkx\nX = networkx.path_graph(3)", "X.add_edge(0, 9 + i)", "X.degree[0]"),
         (
@@ -151,6 +161,63 @@ def test_what_agents_only_add_to_stays_the_callers(write_module):
     assert (module.calls, module.CURVES) == (3, {1: [0.5], 2: [0.5], 3: [0.5]})
 
 
+RECORDERS = """
+class Recorder:
+    def __init__(self): self.events = []
+    def record(self, event): self.events.append(event)
+    def show(self): return sorted(self.events)
+X = [Recorder() for _ in range(1200)]
+"""
+
+
+@pytest.mark.parametrize(
+    ("top", "write", "read"),
+    [
+        ("X = {0: []}", "mine = X[0]; mine.append(i)", "X[0]"),
+        ("X = {}", "mine = X.setdefault(0, []); mine.append(i)", "X[0]"),
+        ("X = {0: []}\ndef note(log, x): log.append(x)", "note(X[0], i)", "X[0]"),
+        ("X = []", "if X is not None: X.append(i)", "X"),
+        (RECORDERS, "X[-1].record(i)", "X[-1].show()"),
+    ],
+)
+def test_a_spy_stays_the_callers_under_another_name(write_module, top, write, read):
+    module = write_module(top, write)
+    assert run(module.protocol, lockstep=True).passed
+    assert eval(read, vars(module)) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("mode", MODES[:2])
+def test_an_assert_sees_all_agents_of_its_own_run(write_module, mode, caplog):
+    with pytest.raises(vicinal.RunFailed, match="AssertionError"):
+        run(write_module("X = set()", "assert not X\n    X.add(i)").protocol, **mode)
+    assert "they share one copy" in caplog.text
+    module = write_module("X = set()", "assert i not in X\n    X.add(i)")
+    assert all(run(module.protocol, **mode).passed for _ in range(2))
+
+
+@pytest.mark.parametrize("mode", [MODES[0], MODES[-1]])
+@pytest.mark.parametrize(
+    ("top", "write"),
+    [
+        ("X = None", "global X\n    if X is None: X = random.Random(1)\n    X.random()"),
+        ("X = {}", "X.setdefault(0, np.random.default_rng(1)).random(i)"),
+        ("@functools.cache\ndef X(): return np.random.RandomState(1)", "X().rand()"),
+    ],
+)
+def test_a_generator_that_is_seeded_at_its_first_use_fails_the_run(write_module, mode, top, write):
+    result = run(write_module(top, write).protocol, **mode)
+    assert (result.passed, ".X," in result.verdict) == (False, True)
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+def test_processes_get_a_large_value_that_the_program_has_changed(write_module):
+    module = write_module("X = np.zeros(2_000_001)", "pass", "X[1]")
+    module.X[1] = 5  # which a digest of every third entry misses
+    result = run(module.protocol)
+    assert (set(result.values.values()), result.passed) == ({"5.0"}, True)
+
+
 def test_large_constants_are_neither_copied_nor_computed_again(write_module):
     top = "LOADS = []\nMEMO = {}\n"
     top += "@functools.cache\ndef load():\n  LOADS.append(1)\n  return [[k] for k in range(30_000)]"
@@ -171,7 +238,7 @@ def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, 
     ("top", "write", "named"),
     [
         ("class V:\n  n = 0", "setattr(V, 'n', V.n + i)", "V.n"),
-        ("X = [[k] for k in range(30_000)]", "row = X[5]; row.append(i)", ".X"),
+        ("X = [[k] for k in range(30_000)]", "heapq.heappush(X[5], i)", ".X"),
         ("X = [(k for k in [])]", "X.append(len(X))", ".X"),
         ("X = np.zeros(9)\nY = X[:3]", "X[i] = Y[0] + 1", ".X"),
         ("import threading\nX = [0]", "X[0] += X[0]; threading.Thread(target=int).start()", "threads"),
@@ -263,3 +330,27 @@ def test_no_process_or_project_gets_the_inputs_that_no_agent_reads(user_module, 
     assert (result.values[0], result.passed, len(module.LOG)) == ("([70.25], None)", True, 3)
     vicinal.compose(PATH, module.protocol, private=private, out=tmp_path / "project")
     assert not any("71.25" in file.read_text() for file in (tmp_path / "project").glob("*.py"))
+
+
+@pytest.mark.parametrize("deviates", [False, True])
+def test_a_utility_has_a_memo_for_each_agent(user_module, deviates):
+    module = user_module("""
+        import functools, math
+        MEMO, USERS = {}, []
+        def root(x, w):
+            USERS.append((MEMO, w))
+            return MEMO.setdefault((x, w), w * math.sqrt(x))
+        UTILITIES = {k: functools.partial(root, w=k + 1) for k in range(3)}
+    """)
+    market = {"agent": "private-goods", "utilities": module.UTILITIES, "capacities": [14]}
+    if deviates:
+        setup = ExperimentSetup.of(scenario_from_arguments(PATH, **market))
+        report = measure_deviation_gains(setup, DeviateOptions(("0",), "scale", (1.5,)))
+        allocation = report.honest.allocation
+    else:
+        result = vicinal.run(PATH, **market, lockstep=True, out=False, overrides={"notices.strict": True})
+        assert result.passed
+        allocation = result.allocation
+    assert np.ravel(list(allocation.values())) == pytest.approx([1, 4, 9], rel=1e-4)
+    users = {(id(memo), w) for memo, w in module.USERS if memo is not module.MEMO}
+    assert len(users) == len(dict(users)) >= (6 if deviates else 3)

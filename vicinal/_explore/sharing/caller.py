@@ -2,13 +2,14 @@
 
 import dis
 import functools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import CodeType
 from typing import TYPE_CHECKING
 
 from vicinal._explore.scheduling.call_sites import list_user_frames
 from vicinal.node._user_code.instance_dict import read_instance_dict
 from vicinal.node._user_code.own_variables.copies import is_constant
+from vicinal.node._user_code.shared_state.contents import list_parts
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.places import Place
@@ -30,21 +31,28 @@ class Caller:
             names = {name for offset, name in _list_accesses(frame.f_code) if offset > frame.f_lasti}
             self._used_later += [(name, values[name]) for name in names & values.keys()]
 
-    def has(self, place: Place) -> bool:
-        """Return whether a variable is a local one of the caller, or holds the same object as one."""
-        return any(_is_same(place, *pair) for pair in self._locals)
+    def select_local(self, places: list[Place], is_users: Callable[[type], bool]) -> list[Place]:
+        """Return the variables that are local ones of the caller, or whose value one of those holds."""
+        return _select(places, self._locals, is_users)
 
-    def uses_later(self, place: Place) -> bool:
-        """Return whether the caller's code mentions a variable after the call that is in progress."""
-        return any(_is_same(place, *pair) for pair in self._used_later)
+    def select_used_later(self, places: list[Place], is_users: Callable[[type], bool]) -> list[Place]:
+        """Return the variables that the caller's code reaches after the call that is in progress."""
+        return _select(places, self._used_later, is_users)
 
 
-def _is_same(place: Place, name: str, value: object) -> bool:
-    if place.label == name or (place.read() is value and place.has_name(name)):
-        return True
-    if is_constant(value, ()):
-        return False
-    return place.read() is value or place.key[0] == id(read_instance_dict(value))
+def _select(
+    places: list[Place], variables: list[tuple[str, object]], is_users: Callable[[type], bool]
+) -> list[Place]:
+    if not places:
+        return []
+    parts = [x for _, value in variables for x in list_parts(value, is_users) if not is_constant(x, ())]
+    held = {*map(id, parts), *(id(read_instance_dict(x)) for x in parts)}
+    return [
+        place
+        for place in places
+        if not held.isdisjoint((id(place.read()), place.key[0]))
+        or any(place.label == name or (place.read() is x and place.has_name(name)) for name, x in variables)
+    ]
 
 
 @functools.lru_cache(maxsize=256)

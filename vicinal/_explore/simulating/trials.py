@@ -1,18 +1,21 @@
 """Repeat a run that has passed with shared variables, and report what else its agents have shared."""
 
 import contextlib
+import io
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from vicinal._explore.errors import Failure, is_verdict
-from vicinal._explore.setup import notice_once
+from vicinal._explore.setup import notice_once, with_sharing
 from vicinal._explore.sharing.variables import NOTICE_NAME
+from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.node._user_code.script_objects import function_name
 
 if TYPE_CHECKING:
     from vicinal._explore.setup import Setup
-    from vicinal._explore.simulating.seeded_run import SeededRun
+    from vicinal.topologies.faults import FaultsSection
 
 __tracebackhide__ = is_verdict
 
@@ -28,6 +31,54 @@ def find_failing_trial[R: SeededRun](setup: Setup, number: int, play: Callable[[
         if k == 0 or world.failure.check in verdicts:
             return world
     return None
+
+
+class RunRepeater:
+    """Gives a single run that has conditions the trials that a run of a search gets.
+
+    Attributes:
+        steps: what the caller has done to the run so far.
+    """
+
+    def __init__(self, setup: Setup, seed: int, faults: FaultsSection) -> None:
+        self.steps: list[Callable[[SeededRun], object]] = []
+        self._setup = setup
+        self._seed = seed
+        self._faults = faults
+
+    @cached_property
+    def _repeated(self) -> Setup | None:
+        setup = self._setup
+        if not ((setup.always or setup.eventually) and setup.sharing.may_repeat):
+            return None
+        repeated = with_sharing(replace(setup, warn=lambda text: None), setup.sharing.declared, "trial")
+        repeated.sharing.list_shared()  # which takes the values before the run changes any
+        return repeated
+
+    def add(self, step: Callable[[SeededRun], object]) -> None:
+        """Note a step, before the run takes it."""
+        if self._repeated is not None:
+            self.steps.append(step)
+
+    def find_failure(self) -> Failure | None:
+        """Repeat the steps with shared variables, and return the failure that this sharing causes, if any."""
+        if (repeated := self._repeated) is None:
+            return None
+        repeated.sharing.changed.update(self._setup.sharing.changed)
+        trial = find_failing_trial(repeated, 0, self._play)
+        # A repetition lacks the caller's holds and its writes to states or variables, and may fail for that.
+        return trial.failure if trial is not None and self._play(repeated).failure is None else None
+
+    def _play(self, setup: Setup) -> SeededRun:
+        world = SeededRun(setup, self._seed, self._faults)
+        with (
+            contextlib.redirect_stdout(io.StringIO()),
+            contextlib.closing(world),
+            contextlib.suppress(Failure),
+        ):
+            for step in self.steps:
+                step(world)
+        return world
 
 
 @contextlib.contextmanager

@@ -2,19 +2,14 @@
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
-from typing import TYPE_CHECKING, override
+from typing import override
 
 from vicinal._caller.request.ignored_in_test import IGNORED_NOTICES
 from vicinal._explore.errors import is_verdict
-from vicinal._explore.setup import notice_once, with_sharing
+from vicinal._explore.setup import notice_once
 from vicinal._explore.sharing.variables import NOTICE_NAME
 from vicinal._explore.simulating.seeded_run import SeededRun
-from vicinal._explore.simulating.trials import find_failing_trial
 from vicinal.node._user_code.own_variables.generators import describe_common_draws
-
-if TYPE_CHECKING:
-    from vicinal.node._async.conditions import Snapshot
 
 __tracebackhide__ = is_verdict
 
@@ -23,28 +18,6 @@ class WatchedRun(SeededRun):
     """A run that passes its caller's changes on to the agents, and fails if shared state outlasts a crash."""
 
     _calls = 0
-
-    @override
-    def run(self) -> Snapshot:
-        """Run to the end. A run that nobody has stepped must also pass its trials, as in a search."""
-        setup, sharing = self.setup, self.setup.sharing
-        if (
-            self._calls
-            or self.changed_by_hand
-            or not self.has_checks
-            or not (sharing.changed or sharing.unchanged)
-        ):
-            return super().run()
-        repeated = with_sharing(replace(setup, warn=lambda text: None), sharing.declared, "trial")
-        repeated.sharing.list_shared()  # which takes the values before this run changes any
-        final = super().run()
-        repeated.sharing.changed.update(sharing.changed)
-        trial = find_failing_trial(
-            repeated, 0, lambda x: SeededRun(x, self.seed, self.faults).run_to_verdict()
-        )
-        if trial is not None and trial.failure is not None:
-            raise trial.failure
-        return final
 
     @override
     def advance(self, seconds: float) -> None:
@@ -75,5 +48,5 @@ class WatchedRun(SeededRun):
         self._calls += 1
         if not self.closed and self.failure is None:
             self.setup.sharing.variables.pass_on_changes(self.setup.sharing.list_shared())
-        with super()._hosting_agents():
+        with self.setup.sharing.watch_callers_variables(), super()._hosting_agents():
             yield

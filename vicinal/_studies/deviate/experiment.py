@@ -272,7 +272,7 @@ class _Experiment:
         changes_report = size != strategy.honest and (
             trial_result.welfare is None
             or any(abs(gain) > GAIN_TOLERANCE * self.scale for gain in unilateral_gains.values())
-            or hash_sent_messages(configs, protocol_of, self._options.agents) != self._honest_messages
+            or self._hash_messages(configs) != self._honest_messages
         )
         return DeviationPoint(
             size=size,
@@ -313,7 +313,11 @@ class _Experiment:
 
     @functools.cached_property
     def _honest_messages(self) -> bytes:
-        return hash_sent_messages(self._setup.parts(self.round_limit), protocol_of, self._options.agents)
+        return self._hash_messages(self._setup.parts(self.round_limit))
+
+    def _hash_messages(self, configs: Mapping[str, AgentConfig]) -> bytes:
+        with self._setup.separate_variables():
+            return hash_sent_messages(configs, protocol_of, self._options.agents)
 
 
 def measure_unilateral_gain(

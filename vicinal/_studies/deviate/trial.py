@@ -12,7 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.notice import case_of
 from vicinal._base.spelling import format_count
+from vicinal._caller.request.notices import is_ignored
+from vicinal._caller.scenario_code import separate_variables
 from vicinal._caller.threads.blocking import run_blocking
 from vicinal._results.judge.result_defaults import fill_report_defaults, require_outcome_fields
 from vicinal.broker import codec
@@ -24,6 +27,8 @@ from vicinal.runner._modes.engines import RunObservers, run_in_this_process
 from vicinal.runner._modes.lockstep import step_agents
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
     from vicinal.interface.deviations import DeviationModel
     from vicinal.node.protocol import AgentConfig, Protocol, Say
     from vicinal.node.protocol.block import BlockMessages
@@ -122,6 +127,15 @@ class ExperimentSetup:
         if outcome.payment is None:
             return 0.0
         return float(fields[outcome.payment.name]) if outcome.payment.name in fields else None
+
+    def separate_variables(self) -> AbstractContextManager[None]:
+        """Give each agent of one run its own variables. Raise ``RunFailed`` if they share state anyway."""
+
+        def refuse_fault(notice: str) -> None:
+            if case_of(notice) == "fault" and not is_ignored(self.loaded, notice):
+                raise RunFailed(notice)
+
+        return separate_variables(self.loaded, refuse_fault)
 
     def parts(self, bound: int | None) -> dict[str, AgentConfig]:
         """Return each agent's configuration for a trial of at most ``bound`` rounds."""
@@ -225,7 +239,8 @@ def _simulate(
     observers = RunObservers(on_round=observe, inspects_messages=False, warn=lambda text: None)
     lockstep = setup.over == "lockstep"
     try:
-        run = run_in_this_process(setup.loaded, configs, observers, lockstep=lockstep, protocol=protocol)
+        with setup.separate_variables():
+            run = run_in_this_process(setup.loaded, configs, observers, lockstep=lockstep, protocol=protocol)
     except RunFailed as error:
         if not lockstep:
             _reraise(error)

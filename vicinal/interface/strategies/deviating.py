@@ -5,7 +5,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface import registry
-from vicinal.interface._agents.members_share import start_with_capacity_share
 from vicinal.interface.strategies import build
 from vicinal.node._user_code.imports import import_object
 
@@ -53,4 +52,4 @@ def start_deviating_protocol(
     if part.free:
         raise ValueError("strategies run only in rounds, not in asynchronous mode")
     factory = import_object(life or registry.deviating_protocol_path(part.rules))
-    return start_with_capacity_share(lambda config, state: factory(config, state, strategy), part, resume)
+    return registry.start_protocol(lambda config, state: factory(config, state, strategy), part, resume)
