@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 
 from vicinal._show.progress import RunProgressDisplay
-from vicinal.runner._launch.launch_state import RestartStormDetector
+from vicinal.runner._launch.progress_log import RestartStormDetector
 
 FACTS = {"xi": 0.9927, "delta": 15.96, "contraction_bound": 0.992717}
 

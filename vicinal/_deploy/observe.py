@@ -37,6 +37,7 @@ from vicinal.runner._launch.report_collector import ReportCollector
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer
 from vicinal.runner._launch.workload import workload_with_reports
 from vicinal.topologies._graphs.agent_names import name_agents_in_errors
+from vicinal.topologies.faults import max_stall_seconds
 
 if TYPE_CHECKING:
     from vicinal._deploy.machines.session import RecordingSession
@@ -502,7 +503,7 @@ async def _start_fault_injection(
     await asyncio.wait({injection_task, listening_task}, return_when=asyncio.FIRST_COMPLETED)
     if injection_task.done():
         injection_task.result()
-    return injection_task, container_faults.fault_stall_seconds(loaded)
+    return injection_task, max_stall_seconds(loaded._schedule_faults())
 
 
 async def _wait_for_run_end(

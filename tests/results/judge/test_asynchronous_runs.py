@@ -15,7 +15,7 @@ SMALL = ("topology.agents=5", "record.every=0")
 @pytest.mark.parametrize("scenario", ["star-9", "consensus-ratio-tree-31"])
 def test_reports_with_different_ticks_are_judged_by_the_scenario_that_was_played(scenario: str) -> None:
     free = load_scenario(scenario, [*SMALL, "synchrony.mode=free"])
-    reports, seconds = run_virtual(free.parts("r1"), 3, None)
+    reports, seconds = run_virtual(free.parts("r1"), 3)
     ticks = {report["rounds"] for report in reports.values()}
     assert len(ticks) > 1
     ended = RunReports("r1", "observed", reports, seconds)

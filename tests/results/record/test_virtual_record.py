@@ -8,6 +8,7 @@ import pytest
 from tests.harness.network import parts_of
 from vicinal._results.record.measurements import parquet as record
 from vicinal.node.consensus.ratio import ratio
+from vicinal.runner._observers import RunObservers
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies.faults import FaultsSection
 
@@ -40,7 +41,9 @@ def play(directory: Path, every: int, seed: int = 0, faults: Any = None, **how: 
     directory.mkdir()
     parts = {i: replace(part, record_every=every) for i, part in parts_of(RING, private=PRIVATE).items()}
     table = None if faults is None else FaultsSection.model_validate(faults)
-    reports, _ = run_virtual(parts, seed, directory, faults=table, protocol=average, **how)
+    reports, _ = run_virtual(
+        parts, seed, RunObservers(record_in=directory), faults=table, protocol=average, **how
+    )
     (epoch,) = {report["epoch"] for report in reports.values()}
     return int(epoch)
 

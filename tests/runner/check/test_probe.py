@@ -141,9 +141,11 @@ async def test_one_user_can_fail_the_probe_but_not_pass_it(ring):
 async def test_the_probe_does_not_pass_if_its_witness_hears_nothing(ring, monkeypatch):
     open_connection = permission_probe._open_connection
 
-    async def open_and_lose_the_witness(stack, target, grant, user):
-        connection = await open_connection(stack, target, grant, user)
-        return connection if user else dataclasses.replace(connection, received=[], lost="witness lost")
+    async def open_and_lose_the_witness(stack, target, user):
+        connection = await open_connection(stack, target, user)
+        return (
+            connection if user.agents else dataclasses.replace(connection, received=[], lost="witness lost")
+        )
 
     monkeypatch.setattr(permission_probe, "_open_connection", open_and_lose_the_witness)
     with pytest.raises(BrokerError, match="witness lost"):

@@ -5,7 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from vicinal._results.record.measurements.parquet import read_record
-from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._modes.engines import run_in_this_process
+from vicinal.runner._observers import RunObservers
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 ROUNDS = {"name": "protocol", "agent": "tests.studies.sweep.training:descend", "rules": {"factor": 0.5}}
@@ -38,7 +39,7 @@ def test_lockstep_thins_only_with_permission(monkeypatch, may_thin):
     engine = Mock(return_value=({}, 0.0))
     monkeypatch.setattr("vicinal.runner._modes.lockstep.run_scenario_in_lockstep", engine)
     run(ROUNDS, "lockstep", may_thin=may_thin)
-    assert engine.call_args.kwargs["thin"] == may_thin
+    assert (engine.call_args.kwargs["thin_above"] is not None) == may_thin
 
 
 def test_virtual_agents_have_no_store_if_the_scenario_says_so(monkeypatch):

@@ -10,6 +10,7 @@ from vicinal import run
 from vicinal._results.record.measurements import parquet as record
 from vicinal.errors import RunFailed, UserError
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
+from vicinal.runner._observers import RunObservers
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.runner.api import LOCKSTEP_FROM, Options, _uses_lockstep
 from vicinal.topologies import load_scenario
@@ -24,8 +25,8 @@ def test_every_agent_reports_what_it_reports_over_the_virtual_network_bit_for_bi
     parts = load_scenario(name, ["record.every=3"]).parts("run")
     for how in ("calm", "stepped"):
         (tmp_path / how).mkdir()
-    over_network, _ = run_virtual(parts, 0, tmp_path / "calm")
-    stepped, _ = run_scenario_in_lockstep(parts, tmp_path / "stepped")
+    over_network, _ = run_virtual(parts, 0, RunObservers(record_in=tmp_path / "calm"))
+    stepped, _ = run_scenario_in_lockstep(parts, RunObservers(record_in=tmp_path / "stepped"))
     for agent, report in stepped.items():
         other = over_network[agent]
         # Skip the counts of rejected messages, because duplicates occur only on the simulated network.
@@ -96,7 +97,7 @@ def test_what_a_protocol_raises_ends_the_run_and_names_agent_and_round():
 
 def test_lockstep_reports_all_agents_to_observers_and_honours_a_stop():
     parts, told = load_scenario("summary-tree-31").parts("run"), {}
-    run_scenario_in_lockstep(parts, watch=lambda agent, info: told.update({agent: info}))
+    run_scenario_in_lockstep(parts, RunObservers(watch=told.__setitem__))
     assert set(told) == set(parts)
     assert {info["state"] for info in told.values()} == {"playing"}
     with pytest.raises(Exception, match="stopped"):

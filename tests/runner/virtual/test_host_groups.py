@@ -16,6 +16,7 @@ from vicinal.node.protocol._measuring.send_log import unpack_costs
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._launch.hosts.host_groups import plan_host_groups, warn_of_fallback
 from vicinal.runner._modes.lockstep import run_scenario_in_lockstep
+from vicinal.runner._observers import RunObservers
 from vicinal.runner._virtual.simulated_agents import SimulatedWorld
 from vicinal.runner._virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
@@ -85,7 +86,9 @@ def test_groups_give_the_values_counts_costs_and_notices_of_single_agents(seed, 
     notices, lockstep_notices = [], []
     reports = run_in_groups(loaded, shares)
     take_reported_logs(reports, (), None, notices.append)
-    in_lockstep, _ = run_scenario_in_lockstep(loaded.parts("run"), tmp_path, warn=lockstep_notices.append)
+    in_lockstep, _ = run_scenario_in_lockstep(
+        loaded.parts("run"), RunObservers(record_in=tmp_path, warn=lockstep_notices.append)
+    )
     assert select(reports, COUNTED) == select(in_lockstep, COUNTED)
     assert notices == lockstep_notices
     costs = read_costs(tmp_path)

@@ -17,6 +17,7 @@ from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms import Say
 from vicinal.node._driver import telemetry
 from vicinal.runner._modes import lockstep
+from vicinal.runner._observers import RunObservers
 from vicinal.runner._virtual import virtual_time
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
@@ -38,7 +39,10 @@ def configure(graph=PAIR, **rules):
 
 def play(configs, directory=None, events=(), latency=0.25, protocol=protocol_of, **options):
     faults = FaultsSection.model_validate({"latency": latency, "event": list(events)})
-    reports, _ = virtual_time.run_virtual(configs, 0, directory, faults=faults, protocol=protocol, **options)
+    observers = RunObservers(
+        record_in=directory, watch=options.pop("watch", None), warn=options.pop("warn", print)
+    )
+    reports, _ = virtual_time.run_virtual(configs, 0, observers, faults=faults, protocol=protocol, **options)
     return reports
 
 
@@ -170,9 +174,10 @@ def test_lockstep_reports_progress_at_intervals_and_keeps_the_first_agent_s_cons
     set_real_clock(monkeypatch, lockstep, lambda: 100.0 + step * len(rounds))
     _, seconds = lockstep.run_scenario_in_lockstep(
         parts_of(PAIR),
+        RunObservers(
+            on_round=rounds.append, watch=lambda agent, progress: seen.append(dict(progress["record"]))
+        ),
         protocol=measure,
-        on_round=rounds.append,
-        watch=lambda agent, progress: seen.append(dict(progress["record"])),
     )
     assert seen[0::2] == [{"a": 0}, {"a": 2, "constant": 7.0}, {"a": 4, "constant": 7.0}]
     assert seen[1::2] == [{"b": 0}, {"b": 2}, {"b": 4}]
@@ -201,7 +206,9 @@ def test_lockstep_counts_direct_messages_as_a_network_does():
 
 @pytest.mark.parametrize("inspects", [False, True])
 def test_lockstep_records_always_but_counts_costs_only_if_it_inspects_messages(inspects, tmp_path):
-    lockstep.run_scenario_in_lockstep(configure(rounds=3), tmp_path, inspects_messages=inspects)
+    lockstep.run_scenario_in_lockstep(
+        configure(rounds=3), RunObservers(record_in=tmp_path, inspects_messages=inspects)
+    )
     assert (len(read_record(tmp_path)), read_costs(tmp_path) is not None) == (4, inspects)
 
 
@@ -209,7 +216,7 @@ def test_the_progress_of_a_vectorised_run_has_the_first_agent_s_measurements(mon
     rounds, latest = [], {}
     set_real_clock(monkeypatch, lockstep, lambda: 60.0 * len(rounds))
     configs = load_scenario("summary-tree-31", {"stopping.max_rounds": 3}).parts("run")
-    lockstep.run_scenario_in_lockstep(configs, on_round=rounds.append, watch=latest.__setitem__)
+    lockstep.run_scenario_in_lockstep(configs, RunObservers(on_round=rounds.append, watch=latest.__setitem__))
     assert "tax" in latest["a00"]["record"]
 
 

@@ -17,7 +17,6 @@ from vicinal.runner._launch.faults.container_faults import FaultEndpoints
 from vicinal.runner._launch.faults.killable_broker import RESTARTING_BROKER_COMMAND
 from vicinal.runner._launch.faults.link_faults import has_message_faults
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
-from vicinal.topologies.faults import schedule
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -74,7 +73,7 @@ def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) 
                 f"faults.event[{k}]: a permanent {event.kind} is not supported in containers, where "
                 "the recorder waits for every agent's result; remove the event, or run without containers"
             )
-    events = schedule(faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
+    events = loaded._schedule_faults()
     fault_injector.reject_unsupported_faults(faults, events, loaded, own_broker=True)
     fault_injector.reject_partial_host_faults(events, shares)
     return FaultTargets(has_message_faults(faults, events), has_effect(events, Effect.RESTARTS_BROKER))

@@ -23,8 +23,9 @@ from vicinal.errors import RunFailed
 from vicinal.node.protocol._exceptions.user_traceback import is_caused_by_divergence
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
-from vicinal.runner._modes.engines import RunObservers, run_in_this_process
+from vicinal.runner._modes.engines import run_in_this_process
 from vicinal.runner._modes.lockstep import step_agents
+from vicinal.runner._observers import RunObservers
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager

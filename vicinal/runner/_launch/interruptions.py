@@ -14,7 +14,7 @@ from vicinal.broker.transport import BrokerError, BrokerUnreachable
 from vicinal.node._process.outages import describe_outages
 from vicinal.node.protocol._rules.world import name_world
 from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, describe_timeout
-from vicinal.topologies.faults import BrokerRestartEvent, PauseEvent, schedule
+from vicinal.topologies.faults import BrokerRestartEvent, PauseEvent
 
 if TYPE_CHECKING:
     from vicinal.broker.mqtt import ClientLibrary
@@ -136,10 +136,8 @@ async def _find_unreachable(broker: Address, client: ClientLibrary) -> BrokerUnr
 
 def _count_injected_outages(loaded: LoadedScenario) -> int:
     """Return how often the scenario's faults may break an agent's connection."""
-    if loaded.spec.faults is None:
-        return 0
     return sum(
         isinstance(event, BrokerRestartEvent)
         or (isinstance(event, PauseEvent) and event.lasts >= _DISCONNECTING_PAUSE_SECONDS)
-        for event in schedule(loaded.spec.faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
+        for event in loaded._schedule_faults()
     )

@@ -13,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
 from vicinal._results.judge.components import MembershipLog
-from vicinal._results.record.recording.counters import IncarnationCounters
-from vicinal._results.record.recording.snapshot_notices import SnapshotNotices
 from vicinal._results.record.run_files.message_diagram import AsyncRunFailed, merge_deliveries
 from vicinal.broker import topics
 from vicinal.broker.codec import Malformed
@@ -29,22 +27,18 @@ from vicinal.node._driver.status import DOWN
 from vicinal.node._process import report_format
 from vicinal.node.protocol._exceptions.agent_traceback import attach_traceback
 from vicinal.node.protocol._rules.async_rules import has_async_agents
-from vicinal.runner._launch.interruptions import InterruptionLog
 from vicinal.runner._launch.launch_state import (
-    RestartStormDetector,
-    add_replay_progress,
     explain_stall,
     find_silent_agents,
-    has_advanced,
-    has_lost_durability,
 )
+from vicinal.runner._launch.progress_log import ProgressLog
 
 if TYPE_CHECKING:
     from vicinal._results.record.journal.absences import AbsenceLog
     from vicinal.node.protocol.agent_config import AgentConfig
 
 
-class ReportCollector:
+class ReportCollector(ProgressLog):
     """Collector of the progress, results, errors and connection statuses that agents publish on the broker.
 
     Args:
@@ -56,10 +50,8 @@ class ReportCollector:
 
     Attributes:
         failure: the error that ended the run, or None.
-        moved: monotonic time of the last progress.
         rejected: counts of dropped messages by kind.
         roll: the async agents that were down at the end of the run.
-        interruptions: the agents' replays and outages.
         starts: under ``vicinal start``, the id of the state from which each agent runs.
         unstarted_agents: the async agents that have yet to begin.
         all_started: set once there are none.
@@ -75,16 +67,13 @@ class ReportCollector:
         changed: Callable[[], None],
         hosts: Collection[str] = (),
     ) -> None:
+        super().__init__(progress, warn)
         self.run = next(iter(parts.values())).run
-        self._counters = IncarnationCounters()
         self._incarnations = dict[str, int]()
         self._results: dict[str, dict[str, Any]] = {}
         self.failure: RunFailed | None = None
-        self.moved = time.monotonic()
         self.rejected: Counter[str] = Counter()
         self._digests = {agent: config.digest() for agent, config in parts.items()}
-        self._latest_progress: dict[str, dict[str, Any]] = {}
-        self._reported_at: dict[str, float] = {}
         self._down: dict[str, float] = {}  # agent -> the monotonic time at which its connection was lost
         self._stopped: dict[str, float] = {}  # agent -> the monotonic time at which a signal ended it
         self.absences: AbsenceLog | None = None
@@ -97,16 +86,11 @@ class ReportCollector:
         self._began_unix = math.inf  # the earliest time zero that their statuses have stated
         self._replaced_at: dict[str, float] = {}  # agent -> the Unix time at which it got a new pod
         self.roll = MembershipLog()
-        self._progress = progress
-        self._warn = warn
         self._changed = changed
-        self._storms = RestartStormDetector(warn)
-        self._snapshot_notices = SnapshotNotices(warn)
         self._hosts = hosts
         self.starts: dict[str, str] = {}
         self.unstarted_agents = set(parts)
         self.all_started = asyncio.Event()
-        self.interruptions = InterruptionLog(warn)
         self.interruptions.rules = first.rules
 
     @property
@@ -114,7 +98,7 @@ class ReportCollector:
         """Each agent's final report, which holds its result and message counters. The counters are summed
         across the agent's restarts.
         """
-        return {agent: {**report, **self._counters.total(agent)} for agent, report in self._results.items()}
+        return {agent: {**report, **self.lives.total(agent)} for agent, report in self._results.items()}
 
     @property
     def unreported_agents(self) -> list[str]:
@@ -165,22 +149,22 @@ class ReportCollector:
         self.moved = time.monotonic()  # waiting for the end of the run is no stall
         if self.moved >= self._began + self._async_rules["duration"]:
             self.roll.died = {i: round(max(0.0, absent_since[i] - self._began), 3) for i in missing}
-            self.roll.accounts = {i: self._counters.total(i) for i in missing}
+            self.roll.accounts = {i: self.lives.total(i) for i in missing}
             self._changed()
 
     def warn_of_late_agents(self) -> None:
         """Name the async agents that connected after the others had begun, or never."""
-        absent = sorted(self.unstarted_agents.difference(self._results, self._latest_progress))
+        absent = sorted(self.unstarted_agents.difference(self._results, self.progress))
         if absent and self._began < math.inf:
             text = f"the others began without agent {format_name_list(absent)}, which never connected"
-            self._warn(Notice("faults", text))
+            self.warn(Notice("faults", text))
         if late := sorted(agent for agent, report in self._results.items() if report.get("late")):
             text = (
                 f"agent {format_name_list(late)} connected after the others had begun, and missed their "
                 "messages until then; its container was late, or was restarted, which needs "
                 "recovery.restart = true"
             )
-            self._warn(Notice("faults", text))
+            self.warn(Notice("faults", text))
 
     def require_kept_stores(self) -> None:
         """Raise ``RunFailed`` if the pod of an async agent was replaced after the run had begun, unless the
@@ -202,11 +186,11 @@ class ReportCollector:
             return f"agent {format_name_list(outdated)} has reported no result since the agents started again"
         if stopped := sorted(self._stopped.keys() - self._results.keys()):
             return f"agent {format_name_list(stopped)} was stopped before it had a result"
-        unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
-        if unreported and self._latest_progress:
+        unreported = [agent for agent in self.unreported_agents if agent not in self.progress]
+        if unreported and self.progress:
             return f"no report was received from agent {format_name_list(unreported)}"
         latest_progress = {
-            agent: report for agent, report in self._latest_progress.items() if agent not in self._results
+            agent: report for agent, report in self.progress.items() if agent not in self._results
         }
         silent = find_silent_agents(latest_progress, self._reported_at, timeout)
         return self.describe_disconnected() or explain_stall(latest_progress, silent)
@@ -243,7 +227,8 @@ class ReportCollector:
             case report_format.RESULT:
                 self._handle_result(agent, content)
             case report_format.PROGRESS:
-                self._handle_progress(agent, content)
+                self._update_counters(agent, content)
+                self._note_progress(agent, content)
 
     def _handle_stop(self, agent: str) -> None:
         self._stopped[agent] = time.monotonic()
@@ -260,10 +245,7 @@ class ReportCollector:
         agent = report["agent"]
         if agent not in self._digests:
             raise Malformed("report", f"{agent!r:.100} is no agent of this run")
-        self.moved = time.monotonic()
-        self.interruptions.note_replay(report)
-        if agent in self._latest_progress:
-            self._progress(agent, add_replay_progress(self._latest_progress[agent], report))
+        self._note_replay(report)
 
     def _handle_result(self, agent: str, report: dict[str, Any]) -> None:
         if self._keeps_arrays:
@@ -276,10 +258,10 @@ class ReportCollector:
         if agent not in self._results:
             if self._async_rules is not None:
                 for warning in report.get("floods", ()):
-                    self._warn(Notice("flood", str(warning)))
+                    self.warn(Notice("flood", str(warning)))
             self.moved = time.monotonic()
-            last = self._latest_progress.get(agent, {"kind": "", "record": {}})
-            self._progress(agent, {**last, "state": "lingering", "round": report["rounds"] - 1})
+            last = self.progress.get(agent, {"kind": "", "record": {}})
+            self.watch(agent, {**last, "state": "lingering", "round": report["rounds"] - 1})
         self._results[agent] = report
         if len(self._results) == len(self._digests) and not self._list_outdated_results():
             self._changed()
@@ -298,19 +280,6 @@ class ReportCollector:
                 if epochs.get(j, math.inf) < report["epoch"]
             }
         )
-
-    def _handle_progress(self, agent: str, report: dict[str, Any]) -> None:
-        self._update_counters(agent, report)
-        self.interruptions.note_report(agent, report)
-        before = self._latest_progress.get(agent)
-        if has_advanced(before, report):
-            self.moved = time.monotonic()
-        self._storms.check_progress_report(agent, report)
-        if has_lost_durability(before, report):
-            self._warn(report["not_durable"])
-        self._latest_progress[agent] = report
-        self._reported_at[agent] = time.monotonic()
-        self._progress(agent, report)
 
     def _handle_status(self, agent: str, agent_status: status.AgentStatus) -> None:
         if agent_status.rules_digest != self._digests[agent]:
@@ -346,8 +315,8 @@ class ReportCollector:
         known = self._incarnations.setdefault(agent, counters["incarnation"])
         if counters["incarnation"] > known:
             self._incarnations[agent] = counters["incarnation"]
-            self._counters.count_restart(agent)
-        self._counters.update_counters(agent, counters)
+            self.lives.count_restart(agent)
+        self.lives.update_counters(agent, counters)
 
     def _fail(self, text: str, report: Mapping[str, object] | None = None) -> None:
         if self.failure is None:

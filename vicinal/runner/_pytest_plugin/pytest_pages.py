@@ -66,10 +66,8 @@ class _FailurePages:
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
             write_failure_page(failure, file, test)
-        except (
-            Exception,
-            pytest.fail.Exception,
-        ) as error:  # the user's code runs again, and may raise anything
+        # The user's code runs again, and may raise anything.
+        except (Exception, pytest.fail.Exception) as error:
             return f"no page: {error}"
         return str(file)
 

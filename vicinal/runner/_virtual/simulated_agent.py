@@ -119,8 +119,7 @@ class SimulatedProcess:
         if self.missed is not None:
             network = self._world.network
             network.call_later(max(0.0, self.paused_until - network.now), self.announce)
-            return
-        if self._joined:
+        elif self._joined:
             self.agent.handle_reconnection()
         else:
             self._joined = True

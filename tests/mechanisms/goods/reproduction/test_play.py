@@ -29,6 +29,7 @@ from vicinal.mechanisms.goods._experiments.reproduction.over_broker import (
     curve_from_recorded_messages,
     traced,
 )
+from vicinal.runner._observers import RunObservers
 from vicinal.runner._virtual.virtual_time import run_virtual
 
 SMALL = GoodsCase("public-goods", "tree", "exponential", 3, agents=7)
@@ -94,7 +95,7 @@ def test_every_way_of_running_gives_the_same_curve(tmp_path):
     """
     lockstep = run_case(SMALL)
     loaded = SMALL.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
-    run_virtual(loaded.parts("r"), seed=1, directory=tmp_path, protocol=traced)
+    run_virtual(loaded.parts("r"), 1, RunObservers(record_in=tmp_path), protocol=traced)
     curve = curve_from_recorded_messages(record.read_record(tmp_path), SMALL, loaded)
     assert check_broker_matches_lockstep(curve, lockstep).verdict == "same"
     assert curve.rounds.size == lockstep.played + 1

@@ -55,19 +55,6 @@ class AbsenceLog(RunEventLog):
         for event in read_events(directory):
             self._note_event(event["kind"], event["agents"])
 
-    def log_event(
-        self,
-        kind: str,
-        text: str,
-        agents: Sequence[str] = (),
-        lasts: float | None = None,
-        at: float | None = None,
-        **details: object,
-    ) -> None:
-        """Append an event, and note whom it takes away or brings back."""
-        super().log_event(kind, text, agents, lasts, at, **details)
-        self._note_event(kind, agents)
-
     def _note_event(self, kind: str, agents: Sequence[str]) -> None:
         for agent in agents:
             if kind in (STOPPED, DOWN, SILENT):

@@ -52,6 +52,7 @@ class RunEventLog:
         **details: object,
     ) -> None:
         """Append one event to the log. ``at`` is its Unix time, by default now."""
+        self._note_event(kind, agents)
         if not self._events_left:
             return
         self._events_left -= 1
@@ -63,6 +64,9 @@ class RunEventLog:
         except OSError as error:
             self._events_left = 0
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
+
+    def _note_event(self, kind: str, agents: Sequence[str]) -> None:
+        """Let a subclass follow each event, also one that no longer fits into the file."""
 
     def log_virtual_fault(self, event: AnyEvent) -> None:
         """Log a fault injected in virtual time, on the record's clock. Without one, it lasts for 0 s."""

@@ -35,27 +35,21 @@ class IncarnationCounters:
         The result also has ``restarts`` and ``first_round_at``, the time at which round 0 first completed.
         """
         totals: dict[str, Any] = dict.fromkeys(COUNTERS, 0)
-        rejected: dict[str, int] = {}
-        heard_from: dict[str, int] = {}
+        rejected: Counter[str] = Counter()
+        heard_from: Counter[str] = Counter()
         first_rounds_at = []
         for counters in self._counters.get(agent, {}).values():
             for name in COUNTERS:
                 totals[name] += counters[name]
             if "sent_copies" in counters:  # only async agents count them
                 totals["sent_copies"] = totals.get("sent_copies", 0) + counters["sent_copies"]
-            _add_counts(rejected, counters["rejected"])
-            _add_counts(heard_from, counters["heard_from"])
+            rejected.update(counters["rejected"])
+            heard_from.update(counters["heard_from"])
             if counters["first_round_at"] is not None:
                 first_rounds_at.append(counters["first_round_at"])
         return totals | {
-            "rejected": rejected,
+            "rejected": dict(rejected),
             "heard_from": dict(sorted(heard_from.items())),
             "first_round_at": min(first_rounds_at, default=None),
             "restarts": self._restarts[agent],
         }
-
-
-def _add_counts(totals: dict[str, int], counts: Mapping[str, int]) -> None:
-    """Do as ``Counter.update``, which is too slow for thousands of agents."""
-    for key, count in counts.items():
-        totals[key] = totals.get(key, 0) + count

@@ -16,7 +16,6 @@ from vicinal.errors import UserError
 from vicinal.runner._launch.faults.fault_injector import FaultInjector
 from vicinal.runner._launch.faults.killable_broker import KillableBroker
 from vicinal.runner._launch.faults.remote_hosts import RemoteHosts
-from vicinal.topologies.faults import max_stall_seconds, schedule
 
 if TYPE_CHECKING:
     from vicinal._results.judge.components import MembershipLog
@@ -127,14 +126,6 @@ async def start_agents_and_inject_faults(
                 injector.prepare_for_start_wave()
                 await start.wait()
             injector.start_injecting(stack, hosts, set(), _reject_permanent_loss, start_late_host)
-
-
-def fault_stall_seconds(loaded: LoadedScenario) -> float:
-    """Return the total number of seconds for which the scenario's faults may stall the run."""
-    assert loaded.spec.faults is not None
-    return max_stall_seconds(
-        schedule(loaded.spec.faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
-    )
 
 
 def _reject_permanent_loss(agent: str, died: bool) -> None:

@@ -37,7 +37,6 @@ from vicinal.topologies.faults import (
     PauseEvent,
     StateLossEvent,
     max_stall_seconds,
-    schedule,
 )
 
 if TYPE_CHECKING:
@@ -119,7 +118,7 @@ class FaultInjector:
         self._on_fault = happens
         self._kill_process = kill
         self._workload = workload_with_reports(loaded)
-        self._events = schedule(faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
+        self._events = loaded._schedule_faults()
         self._seed = faults.seed if faults.seed is not None else loaded.spec.seed
         self._host_of = {agent: host for host, share in enumerate(shares) for agent in share}
         self._shares = shares

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.system import children
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.node._process.ending import STALL_SIGNAL
 from vicinal.node._process.spawn_server import READY_MESSAGE
 from vicinal.runner._launch.hosts.placement import assign_agents_to_hosts as assign_agents_to_hosts
@@ -162,8 +163,7 @@ class HostProcesses:
             self._launcher.process.kill()
             await launcher.wait_for_exit(self._launcher.process)
         if self._following is not None:
-            self._following.cancel()
-            await asyncio.gather(self._following, return_exceptions=True)
+            await cancel_and_wait([self._following])
         await self._launcher.close()
         for task in self._readers.values():
             task.cancel()

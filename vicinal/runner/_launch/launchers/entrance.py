@@ -6,6 +6,7 @@ import hmac
 import secrets
 import socket
 
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.node._process.ticket import GREETING, LOOPBACK, SECRET_BYTES, Ticket
 
 # The number of connections that may be silent at once. One more displaces the oldest, so that strangers
@@ -42,10 +43,7 @@ class Entrance:
         try:
             control, pid = await self._admitted
         finally:
-            tasks = [accepting, *self._visitors.values()]
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks)
+            await cancel_and_wait([accepting, *self._visitors.values()])
         del self._visitors[control]
         self.close()
         return control, pid

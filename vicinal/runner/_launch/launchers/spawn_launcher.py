@@ -5,6 +5,7 @@ import secrets
 from collections.abc import Sequence
 
 from vicinal._base.system import children
+from vicinal._base.tasks import cancel_and_wait
 from vicinal.errors import UserError
 from vicinal.node._process.spawn_server import spawn_process
 from vicinal.runner._launch.launchers import launcher
@@ -56,9 +57,7 @@ class SpawnLauncher:
         try:
             await asyncio.wait({admitting, exiting}, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            admitting.cancel()
-            exiting.cancel()
-            await asyncio.wait({admitting, exiting})
+            await cancel_and_wait([admitting, exiting])
         if admitting.cancelled():
             return
         reader, self._writer = await launcher.open_streams(admitting.result()[0])
