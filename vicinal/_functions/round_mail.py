@@ -26,12 +26,13 @@ class RoundMail:
         broadcasts: sender -> its body. It is empty if all are silent.
         openers: sender -> what makes a receiver's copy of its broadcast, unless all can share it.
         inboxes: receiver -> sender -> its direct message.
-        encoded_senders: those whose direct messages need ``decode_body``.
+        encoded_senders: those whose direct messages have needed ``decode_body``, in this round or before.
         settling_parts: id -> the agent's part of ``all_settled``, if that is undecided.
         actions, readings: the messages to a world by sender, and those from it by receiver.
     """
 
     def __init__(self) -> None:
+        self.encoded_senders: set[Any] = set()
         self.clear()
 
     def clear(self) -> None:
@@ -42,7 +43,6 @@ class RoundMail:
         self.settling_parts: dict[str, tuple[int, object]] = {}
         self.actions: Mapping[Any, tuple[Any]] = {}
         self.readings: Mapping[str, tuple[Any]] = {}
-        self.encoded_senders: set[Any] = set()
 
     def post_decoded(self, sender: Any, body: Any, direct: Mapping[str, Any]) -> None:
         """Take a broadcast or None, and direct messages, as the codec has decoded them."""

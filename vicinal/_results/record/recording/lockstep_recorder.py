@@ -8,7 +8,6 @@ from array import array
 from collections import defaultdict, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -237,11 +236,13 @@ class LockstepRecorder:
         if not names:
             return False
         records: list[Any] = [says[i].record for i in self._ids]
-        try:
-            values = array("d", [*chain.from_iterable(map(dict.values, records))])
-        except TypeError, OverflowError:  # some agent has recorded nothing, or something else than a float
+        if set(map(type, records)) != {dict} or sum(map(len, records)) != len(names) * len(records):
             return False
-        if [*map(tuple, records)] != [names] * len(records) or not math.isfinite(sum(values)):
+        try:
+            values = array("d", [record[name] for record in records for name in names])
+        except KeyError, TypeError, OverflowError:  # another name, or something else than a float
+            return False
+        if not math.isfinite(sum(values)):
             return False
         buffer = self._buffers[names]
         buffer.agents += self._indices
