@@ -101,6 +101,7 @@ def compare_systems(mesa: str, turns: int) -> dict[str, Figures]:
         "vicinal, ms",
         "vicinal, loops",
         "Mesa, loops",
+        "vicinal / Mesa",
         "vicinal, MiB",
         "Mesa, MiB",
     )
@@ -109,7 +110,8 @@ def compare_systems(mesa: str, turns: int) -> dict[str, Figures]:
         (ours,) = measure(sys.executable, "vicinal", [case], turns, beside_loop=True)
         (theirs,) = measure(mesa, "mesa", [case], turns, beside_loop=True)
         times = (1000 * ours["loop_seconds"], 1000 * ours["seconds"])
-        print_row(name, *times, count_loops(ours), count_loops(theirs), ours["mib"], theirs["mib"])
+        ratio = count_loops(ours) / count_loops(theirs)
+        print_row(name, *times, count_loops(ours), count_loops(theirs), ratio, ours["mib"], theirs["mib"])
         own[name] = ours
     return own
 
