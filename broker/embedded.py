@@ -64,6 +64,8 @@ class EmbeddedBroker:
         identity: the TLS credentials, or None for no TLS. NATS only.
         member: the server's position in a cluster, or None for a single server. NATS only.
         workload: what the server's limits must allow for.
+        preempts: whether the server may interrupt a running process as soon as it has a message to pass on.
+            That suits a run with a core for each process, in which every wait for the server idles a core.
     """
 
     def __init__(
@@ -76,12 +78,14 @@ class EmbeddedBroker:
         identity: TlsCredentials | None = None,
         member: ClusterServer | None = None,
         workload: Workload = DEFAULT_WORKLOAD,
+        preempts: bool = False,
     ) -> None:
         if server != "nats" and (identity or member):
             raise BrokerError(f"the embedded {server} supports neither TLS nor clusters; expected nats")
         self._identity = identity
         self._member = member
         self._workload = workload
+        self._preempts = preempts
         # A user without permissions, used to probe whether the broker is ready.
         self._probe = access.Grant("probe", access.new_password(), (), ())
         self._grants = [*grants, self._probe]
@@ -114,7 +118,11 @@ class EmbeddedBroker:
             try:
                 if self._previous_store is not None and self._previous_store.exists():
                     shutil.move(self._previous_store, server.directory / _STORE_DIRECTORY)
-                await server.start(self._write_config(binary, server), GOMAXPROCS=choose_gomaxprocs())
+                await server.start(
+                    self._write_config(binary, server),
+                    GOMAXPROCS=choose_gomaxprocs(),
+                    VICINAL_BROKER_PREEMPTS=str(int(self._preempts)),
+                )
                 await self._wait_until_ready(server, timeout)
             except BaseException as error:
                 taken = isinstance(error, BrokerError) and _says_port_is_taken(server.log)

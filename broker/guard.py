@@ -107,7 +107,8 @@ def main(directory: str, command: list[str]) -> None:
             signal.signal(getattr(signal, name), lambda number, frame: reasons_to_stop.put("signal"))
     try:
         log = ServerLog(os.path.join(directory, "log"))
-        _disable_wakeup_preemption()
+        if os.environ.get("VICINAL_BROKER_PREEMPTS") != "1":
+            _disable_wakeup_preemption()
         server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log.sink, stderr=log.sink)
         try:
             os.close(log.sink)
@@ -159,7 +160,7 @@ def _disable_wakeup_preemption() -> None:
 
     The server keeps its CPU share and handles more messages per time slice. 31 processes on 2 cores then run
     a sixth more rounds, or an eighth more beside four busy loops. The policy does not help the agents' own
-    processes.
+    processes. It harms few processes that wait for each other, which is why the owner can do without it.
     """
     if sys.platform == "linux":
         with contextlib.suppress(OSError):  # a sandbox may refuse this, which affects only speed

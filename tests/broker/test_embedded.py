@@ -305,7 +305,7 @@ async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_
         "print('up', flush=True)\nwhile True: signal.pause()\n"
     )
     program.chmod(0o700)
-    guard = Path(guarded.__file__).with_name("guard.py").read_text().replace("GRACE = 3.0", "GRACE = 0.1")
+    guard = Path(guarded.__file__).with_name("guard.py").read_text().replace("SECONDS = 3.0", "SECONDS = 0.1")
     impatient = tmp_path_factory.mktemp("guard") / "guard.py"
     impatient.write_text(guard)
     monkeypatch.setattr(guarded, "__file__", str(impatient))
@@ -441,7 +441,9 @@ async def test_long_final_output_of_the_server_is_read_completely(monkeypatch, s
         "signal.signal(signal.SIGTERM, end)\nprint('up', flush=True)\nwhile True: signal.pause()\n"
     )
     program.chmod(0o700)
-    guard = Path(guarded.__file__).with_name("guard.py").read_text().replace("GRACE = 3.0", f"GRACE = {WAIT}")
+    guard = (
+        Path(guarded.__file__).with_name("guard.py").read_text().replace("SECONDS = 3.0", f"SECONDS = {WAIT}")
+    )
     patient = tmp_path_factory.mktemp("guard") / "guard.py"
     patient.write_text(guard)
     monkeypatch.setattr(guarded, "__file__", str(patient))
@@ -497,3 +499,11 @@ async def test_server_does_not_survive_a_killed_owner_even_with_forked_children(
         if owner.returncode is None:
             owner.kill()
         await owner.communicate()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has these policies")
+@pytest.mark.parametrize("preempts", [False, True])
+async def test_the_server_waits_for_its_turn_unless_it_may_preempt(preempts):
+    async with EmbeddedBroker([], preempts=preempts) as broker:
+        policy = os.sched_getscheduler(broker.pid)
+    assert policy == (os.SCHED_OTHER if preempts else os.SCHED_BATCH)
