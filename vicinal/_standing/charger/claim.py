@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any
 from vicinal._standing.charger.profiles import MIN_AMPERES
 from vicinal._standing.charger.session import PLUGGED_IN
 from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY
-from vicinal._standing.member.inputs import InputUpdate
 
 if TYPE_CHECKING:
     from vicinal._standing.adapters.base import StandingAdapter
@@ -92,7 +91,7 @@ class CarClaim:
             InputError: if the current input is not valid under a changed network file.
         """
         member = self._member
-        update = member.input_update if member.input_update.applies_at(now) else InputUpdate()
+        update = member.input_update.in_force_at(now)
         checked: Mapping[str, Any] = member.check_input(update.values)
         usual = checked.get(USUAL_REQUEST_KEY)
         request = self._adapter().describe_charging(checked)

@@ -4,12 +4,11 @@ import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from vicinal._standing.member.inputs import InputUpdate
-
 if TYPE_CHECKING:
     from vicinal._standing.adapters.base import StandingAdapter
     from vicinal._standing.charger.record import ChargerRecord
     from vicinal._standing.charger.register import RegisterChange, RegisterCheck
+    from vicinal._standing.member.inputs import InputUpdate
     from vicinal._standing.member.member import Member
 
 
@@ -80,7 +79,7 @@ class EnergyAccount:
         """
         member = self._member
         current = self._input is member.input_update
-        update = member.input_update if member.input_update.applies_at(now) else InputUpdate()
+        update = member.input_update.in_force_at(now)
         energy = self._unplanned if current else 0.0
         keys = adapter.apply_metered_energy(member.check_input(update.values), energy, now, departed=departed)
         if keys:

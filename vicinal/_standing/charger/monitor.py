@@ -117,9 +117,9 @@ class ChargerMonitor:
 
     def read_min_power(self) -> float:
         """Return the kW below which the owner's car does not charge, according to the input, or 0."""
-        update = self._member.input_update
+        update = self._member.input_update.in_force_at(self._clock())
         try:
-            checked = self._member.check_input(update.values if update.applies_at(self._clock()) else {})
+            checked = self._member.check_input(update.values)
         except InputError:  # the member reports that, and takes no part in decisions meanwhile
             return 0.0
         request = self._adapter().describe_charging(checked)

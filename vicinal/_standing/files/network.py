@@ -18,6 +18,7 @@ from vicinal._standing.adapters.base import (
     PublicNetwork,
     StandingAdapter,
     check_input_keys,
+    require_member,
 )
 from vicinal._standing.adapters.custom import CustomAdapter
 from vicinal._standing.files.keys import check_masked_network, read_public_keys
@@ -186,7 +187,7 @@ class NetworkFile:
             ScenarioError: if the member is unknown or the input is invalid.
         """
         with scenario.as_scenario_errors(self.path, {}, {}):
-            _require_member("topology", member, self.graph)
+            require_member("topology", member, self.graph)
         fallback = () if self.config.fallback is None else self.config.fallback[member]
         return MechanismWithInput(self.adapter, member, fallback, source, member in self.config.turns)
 
@@ -358,7 +359,7 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
     shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
     for member, amounts in table.items():
         key = format_key_path(("fallback", member))
-        _require_member(key, member, graph)
+        require_member(key, member, graph)
         if isinstance(amounts, list):
             if len(amounts) != len(capacities):
                 raise invalid(
@@ -379,9 +380,3 @@ def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, 
     for member, share in shares.items():
         adapter.check_fallback(member, share)
     return shares
-
-
-def _require_member(key: str, member: str, graph: nx.DiGraph) -> None:
-    if member not in graph:
-        expected = f"one of {format_name_list([*graph])}{did_you_mean(member, [*graph])}"
-        raise invalid(key, f"no member {format_for_error(member)}", expected)

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from vicinal._standing.adapters.base import check_input_keys
+from vicinal._standing.adapters.base import check_input_keys, require_member
 from vicinal._standing.member.holding import Turn
-from vicinal.interface.errors import did_you_mean, format_for_error, format_got, format_name_list, invalid
+from vicinal.interface.errors import format_got, format_name_list, invalid
 
 if TYPE_CHECKING:
     from vicinal._standing.member.config import NetworkConfig
@@ -39,9 +39,7 @@ def read_turns(table: object, shares: Mapping[str, Vector] | None, interval: flo
                 "turns.groups", f"has the group {json.dumps(group)}", "at least two members in each"
             )
         for position, member in enumerate(group):
-            if member not in shares:
-                expected = f"one of {format_name_list([*shares])}{did_you_mean(member, [*shares])}"
-                raise invalid("turns.groups", f"no member {format_for_error(member)}", expected)
+            require_member("turns.groups", member, shares)
             if member in turns:
                 raise invalid("turns.groups", f"has {member} twice", "each member at most once")
             if shares[member] != shares[group[0]]:

@@ -3,7 +3,6 @@ expiry time.
 """
 
 import json
-import math
 import reprlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -55,11 +54,11 @@ class InputUpdate:
         """Return the update as JSON data that ``parse`` accepts."""
         return {**self.values, "tag": self.tag, "expires": self.expires}
 
-    def applies_at(self, start: float) -> bool:
-        """Return whether the update is still valid at ``start``, the Unix time at which a decision takes
-        effect.
+    def in_force_at(self, start: float) -> InputUpdate:
+        """Return the update, or an empty one if it has expired at ``start``, the Unix time at which a
+        decision takes effect.
         """
-        return start < (math.inf if self.expires is None else self.expires)
+        return self if self.expires is None or start < self.expires else InputUpdate()
 
 
 def _to_stored_form(key: str, value: object) -> object:

@@ -424,7 +424,7 @@ class Member:
         self._set_problem("clock", None)
         start, fallback = float(number * config.interval), limits.fallback_at(number)
         self._report_missing_share(number)
-        update = keeper.state.update if keeper.state.update.applies_at(start) else InputUpdate()
+        update = keeper.state.update.in_force_at(start)
         blank = Decision(
             number,
             start,

@@ -13,7 +13,7 @@ import logging
 import os
 import shlex
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -27,6 +27,7 @@ from vicinal._standing.service.state_folder import file_version, lock_folder
 from vicinal._standing.topics import OPERATOR, network_grants, owner_user
 from vicinal.broker import access
 from vicinal.errors import UserError
+from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_key
 from vicinal.topologies.scenario import read_scenario_file
@@ -248,6 +249,15 @@ def validate_edited_network(path: Path, data: Mapping[str, object], hint: str = 
         if (other := by_lowercase.setdefault(member.lower(), member)) != member:
             raise UserError(f"the names {other} and {member} differ only in case; rename one of them")
     return network
+
+
+def require_members(config: NetworkConfig, names: Iterable[str]) -> None:
+    """Raise ``UserError`` for the first of the ``names`` that is not a member of the network."""
+    for name in names:
+        if name not in config.neighbours:
+            raise UserError(
+                f"{name!r} is not a member of {config.name}{did_you_mean(name, config.neighbours)}"
+            )
 
 
 def describe_keys(config: NetworkConfig) -> list[str]:

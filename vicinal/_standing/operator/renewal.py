@@ -15,12 +15,12 @@ from vicinal._standing.operator.network_folder import (
     NetworkFolder,
     lock_network_folder,
     replace_file_atomically,
+    require_members,
 )
 from vicinal._standing.topics import OPERATOR, owner_user
 from vicinal.broker import access, tls
 from vicinal.broker.transport import BadCertificate
 from vicinal.errors import UserError
-from vicinal.interface.suggestions import did_you_mean
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,16 +39,12 @@ def renew_passwords(path: Path, member: str | None, only: str | None) -> list[st
         only: "agent" or "owner" to replace just that login's password.
     """
     with lock_network_folder(path) as folder:
-        members = folder.network.config.neighbours
         if member is None:
             folder.passwords[OPERATOR] = access.new_password()
             folder.save_passwords()
             _notify_broker(folder)
             return ["Replaced the password with which vicinal network asks the agents.", _RELOAD]
-        if member not in members:
-            raise UserError(
-                f"{member!r} is not a member of {folder.network.config.name}{did_you_mean(member, members)}"
-            )
+        require_members(folder.network.config, [member])
         (agent, owner), lines = folder.login_files(member), []
         if only != "owner":
             folder.passwords[access.agent_user(member)] = access.new_password()

@@ -156,7 +156,7 @@ def _check_owner_topics(network: NetworkFile, settings: OwnerSettings) -> None:
 
 def _log_stored_input(member: str, update: InputUpdate, *, has_charger: bool) -> None:
     """Name the keys that a message from before the restart still overrides. Their values are private."""
-    if update.values and update.applies_at(time.time()):
+    if update.in_force_at(time.time()).values:
         _log.info(
             "%s: %s still overrides %s of the input file; {} on input/set undoes it",
             member,
