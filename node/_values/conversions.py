@@ -12,6 +12,7 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal.node._user_code.classes import NOTIFY, can_declare
+from vicinal.node._user_code.instance_dict import read_instance_dict
 from vicinal.node._user_code.own_classes import is_own_class
 from vicinal.node._values.standard_types import UnsupportedValue, to_standard_zone
 
@@ -104,6 +105,11 @@ def report_conversion(cls: type, plain: str, advice: str) -> None:
     text = f"each {cls.__name__} arrives as {plain}, in which `match` and `isinstance` do not find the class"
     notice = Notice("changed-types", f"{text}; {advice}")
     NOTIFY.get()(notice, notice)
+
+
+def is_own_object(value: object) -> bool:
+    """Return whether a value is of one of the user's own classes, and holds data in its attributes."""
+    return is_own_class(type(value)) and not callable(value) and read_instance_dict(value) is not None
 
 
 def _advise_on_value(value: Any) -> str:

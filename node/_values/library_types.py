@@ -21,6 +21,7 @@ _COMPLEX_TYPES: dict[np.dtype[Any], np.dtype[Any]] = {
     np.dtype("f4"): np.dtype("c8"),
     np.dtype("f8"): np.dtype("c16"),
 }
+EDITED_ENTRIES = "numpy.entries"  # stands for an input of which an override has replaced entries
 _GRAPH_TYPES = ("Graph", "DiGraph", "MultiGraph", "MultiDiGraph")
 _INDEX_TYPES = (
     "Index",
@@ -217,7 +218,29 @@ def _list_entries(table: Any) -> Any:
     return table.to_numpy(object).tolist()
 
 
+def has_only_positions(value: Any) -> bool:
+    """Return whether ``value[k]`` can mean nothing but the entry at that position."""
+    if not hasattr(value, "iloc") or value.index.dtype.kind not in "iuf":
+        return True
+    return list(value.index) == list(range(len(value)))
+
+
+def _build_edited(entries: list[Any], original: Any) -> Any:
+    """Return a Series or an array like the original, with other entries. A range becomes a list."""
+    if isinstance(original, np.ndarray):
+        is_text = original.dtype.kind == "U"  # whose width must fit the new entries
+        return np.array(entries, str if is_text else original.dtype)
+    if isinstance(original, range):
+        return entries
+    import pandas as pd
+
+    # Numbers take the type that holds them all, so that 0.5 among integers is not cut to 0.
+    dtype = None if require_type(original, pd.Series).dtype.kind in "iu" else original.dtype
+    return pd.Series(entries, original.index, dtype, original.name)
+
+
 LIBRARY_TYPES = {
+    EDITED_ENTRIES: KnownType(list, list, _build_edited),
     "numpy.ndarray": KnownType(tuple, _read_array, _build_array, show=_show_array),
     **{
         f"numpy.{name}": KnownType(np.ndarray, np.asarray, lambda array: array[()], show=str)

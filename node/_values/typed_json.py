@@ -1,7 +1,7 @@
-"""Keep the types of data that is stored as JSON.
+"""Keep the types of the inputs in a scenario, which is JSON data.
 
-An input is *packed*: tags inside it mark what JSON would lose. A result is *split* into plain data, which
-tables and checks read as usual, and its *types*, from which the user gets it back as it was.
+An input is *packed*: tags inside it mark what JSON would lose. Its lists and dicts stay lists and dicts,
+unlike in a message, so that users can read the stored scenario, and an override can name one entry.
 """
 
 import ast
@@ -11,7 +11,6 @@ import math
 import os
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 
 import numpy as np
@@ -20,19 +19,16 @@ from vicinal.broker._arrays import has_portable_type
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
 from vicinal.node._arrays.references import is_array, is_reference, load_arrays
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name, name_own_classes
-from vicinal.node._values.data_limits import TOO_DEEP, describe_excess
 from vicinal.node._values.instances import (
     KNOWN_TYPES,
-    MODEL_KEY,
     Door,
     UnreadableInstance,
     encode_parts,
     locate_refusal,
-    name_known_type,
     rebuild,
     show_plain,
 )
-from vicinal.node._values.library_types import build_graph
+from vicinal.node._values.library_types import EDITED_ENTRIES, build_graph, has_only_positions
 from vicinal.node._values.nodes import key_from_json, key_to_json
 from vicinal.node._values.standard_types import UnsupportedValue, sort_members
 from vicinal.node._values.tags import KEYS_TAG, SET_TYPES
@@ -42,16 +38,15 @@ _INFINITY_TAG = "vicinal:infinity"  # also for NaN
 _INTEGER_TAG = "vicinal:integer"
 _GRAPH_TAG = "vicinal:graph"  # up to version 0.21
 PACKED_NAN = {_INFINITY_TAG: "nan"}
-_SCALAR_TYPES = frozenset({float, int, str, bool, type(None)})
+JSON_SCALARS = frozenset({float, int, str, bool, type(None)})
 # Python writes no integer of more than 4,300 digits as a decimal, and so not as JSON.
 _JSON_INTEGER_LIMIT = 10**4300
-_MAX_FLOAT_BITS = 1023  # tables and checks read a result's numbers as floats
 _MAX_INLINE_BYTES = 1 << 12  # a frame has an array for each column, and short ones do not deserve a file
 
 
 def name_keys(keys: Collection[Any]) -> list[str]:
     """Return a different text for each key, also for 1 and "1"."""
-    names = [str(key) if type(key) in _SCALAR_TYPES else _name_key(key) for key in keys]
+    names = [str(key) if type(key) in JSON_SCALARS else _name_key(key) for key in keys]
     if len(set(names)) < len(names):
         names = [repr(key) for key in keys]
     return names if len(set(names)) == len(names) else [f"{name} {k}" for k, name in enumerate(names)]
@@ -65,8 +60,9 @@ def _name_key(key: Any) -> str:
     return str(key_from_json(key_to_json(key)))
 
 
-def _unpack_key(key: Any) -> Any:
-    return tuple(map(_unpack_key, key)) if isinstance(key, list | tuple) else unpack_input(key)
+def unpack_key(key: Any) -> Any:
+    """Undo ``pack_key``."""
+    return tuple(map(unpack_key, key)) if isinstance(key, list | tuple) else unpack_input(key)
 
 
 def is_json_data(value: object) -> bool:
@@ -95,6 +91,11 @@ def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
     return _InputPacker(may_be_packed=may_be_packed, leaves_unsupported=True).pack(value)
 
 
+def pack_key_of_store(key: Any) -> Any:
+    """Do as ``pack_input`` for an agent's own value, whose class may be local to that agent."""
+    return _InputPacker("store", inline_bytes=math.inf).pack(key)
+
+
 def find_refusal(value: object) -> UnsupportedValue | None:
     """Return why ``pack_input`` has left a value as it is, or None if it is no such value."""
     try:
@@ -119,7 +120,7 @@ class _InputPacker:
             return value if math.isfinite(value) else {_INFINITY_TAG: str(value)}
         if kind is int:
             return value if abs(value) < _JSON_INTEGER_LIMIT else {_INTEGER_TAG: hex(value)}
-        if kind in _SCALAR_TYPES:
+        if kind in JSON_SCALARS:
             return value
         if kind is list or kind is tuple:
             items = [*value] if are_plain_scalars(value) else [*map(self.pack, value)]
@@ -166,7 +167,7 @@ class _InputPacker:
         return {OBJECT_TAG: [name, *map(_InputPacker(self.door, inline_bytes=inline_bytes).pack, parts)]}
 
 
-_RESULT_PACKER = _InputPacker("result", inline_bytes=math.inf)
+RESULT_PACKER = _InputPacker("result", inline_bytes=math.inf)
 
 
 def are_plain_scalars(items: Any) -> bool:
@@ -208,7 +209,8 @@ def open_tuple(value: Any) -> Any:
 
 def _has_entries(name: str) -> bool:
     """Return whether the content of a class or a known type consists of the value's own entries."""
-    return name not in KNOWN_TYPES or (name.startswith("collections.") and not KNOWN_TYPES[name].show)
+    is_collection = name.startswith("collections.") or name == EDITED_ENTRIES
+    return name not in KNOWN_TYPES or (is_collection and not KNOWN_TYPES[name].show)
 
 
 def list_entries(value: Any) -> Any:
@@ -217,6 +219,18 @@ def list_entries(value: Any) -> Any:
         case {"vicinal:object": [str(name), *_]} if name in KNOWN_TYPES and KNOWN_TYPES[name].show:
             return pack_input(show_plain(unpack_input(value)))
     return open_tuple(value)
+
+
+def make_entries_editable(value: Any) -> Any:
+    """Return a packed range, Series or array of text in a form that ``open_tuple`` opens.
+
+    Any other value stays as it is. So does a Series whose labels could be taken for positions.
+    """
+    match value:
+        case {"vicinal:object": ["range" | "numpy.ndarray" | "pandas.Series", *_]}:
+            if has_only_positions(unpack_input(value)):
+                return {OBJECT_TAG: [EDITED_ENTRIES, list_entries(value), value]}
+    return value
 
 
 def list_packed_names(packed: object) -> Iterator[str]:
@@ -274,7 +288,7 @@ def add_key(table: dict[str, Any], name: str) -> None:
 def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
     """Undo ``pack_input``, in a copy. With ``with_arrays``, also do the work of ``load_arrays``."""
     if isinstance(value, list | tuple):
-        if _SCALAR_TYPES.issuperset(map(type, value)):
+        if JSON_SCALARS.issuperset(map(type, value)):
             return [*value]
         return [unpack_input(item, with_arrays=with_arrays) for item in value]
     if type(value) is not dict:
@@ -285,136 +299,7 @@ def unpack_input(value: Any, *, with_arrays: bool = False) -> Any:
         return BUILDERS[tag](unpack_input(value[tag], with_arrays=with_arrays or tag == OBJECT_TAG))
     entries = dict(value)
     keys = entries.pop(KEYS_TAG, ())
-    if not _SCALAR_TYPES.issuperset(map(type, entries.values())):
+    if not JSON_SCALARS.issuperset(map(type, entries.values())):
         entries = {name: unpack_input(item, with_arrays=with_arrays) for name, item in entries.items()}
-    keyed = {key if type(key) is int else _unpack_key(key): entries.pop(name) for name, key in keys}
+    keyed = {key if type(key) is int else unpack_key(key): entries.pop(name) for name, key in keys}
     return keyed | entries
-
-
-def split_result(value: Any, subject: str) -> tuple[Any, Any]:
-    """Do as ``split_types``, but raise a ``ValueError`` that starts with ``subject``, also past a limit."""
-    if problem := describe_excess(value):
-        raise ValueError(f"{subject} {problem}")
-    try:
-        return split_types(value)
-    except RecursionError:
-        raise ValueError(f"{subject} {TOO_DEEP}") from None
-    except TypeError as error:
-        raise ValueError(f"{subject}: {error}") from None
-
-
-def require_reportable(types: Any, subject: str) -> None:
-    """Raise ``ValueError`` unless a report can hold these types. A ``Simulation`` needs no report."""
-    if problem := describe_excess(types):
-        raise ValueError(f"{subject} {problem}")
-
-
-def split_types(value: Any, *, is_state: bool = False) -> tuple[Any, Any]:
-    """Return a result as plain data, and its types: [kind, details], or None if JSON loses nothing.
-
-    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf".
-
-    Args:
-        is_state: whether it may hold NaN, and its arrays become lists, so that the types describe them.
-    Raises:
-        TypeError: naming a part that cannot travel, and its place.
-    """
-    try:
-        return _split(value, is_state)
-    except UnsupportedValue as error:
-        raise TypeError(str(locate_refusal(error, value))) from None
-
-
-def _split(value: Any, is_state: bool) -> tuple[Any, Any]:
-    kind: Any = type(value)
-    if kind is float:
-        is_text = math.isinf(value) or (is_state and math.isnan(value))
-        return (str(value), ["infinity", None]) if is_text else (value, None)
-    if kind in _SCALAR_TYPES:
-        is_huge = kind is int and value.bit_length() > _MAX_FLOAT_BITS
-        return (hex(value), ["integer", None]) if is_huge else (value, None)
-    if kind is dict:
-        return _split_dict(value, is_state)
-    if kind in (list, tuple, set, frozenset):
-        parts = [_split(x, is_state) for x in (value if kind in (list, tuple) else sort_members(value))]
-        details = [types for _, types in parts] if any(types for _, types in parts) else None
-        return [x for x, _ in parts], [kind.__name__, details] if details or kind is not list else None
-    if isinstance(value, np.generic) and has_portable_type(value):
-        return _split(value.item(), is_state)
-    if stays_array(value):
-        return _split_array(value, is_state) if kind is np.ndarray else (value, None)
-    if (name := name_known_type(kind)) is not None and KNOWN_TYPES[name].show is not None:
-        if problem := describe_excess(value):
-            raise UnsupportedValue(value, f"it {problem}")
-        packed = _RESULT_PACKER.pack(value)
-        plain, types = _split(show_plain(value), is_state)
-        return plain, ["packed", [packed, holds_infinity(types)]]
-    return encode_parts(value, "result", partial(_split_parts, is_state))
-
-
-def _split_parts(is_state: bool, name: str | None, content: Any, *details: Any) -> tuple[Any, Any]:
-    plain, types = _split(content, is_state)
-    if name is None:
-        return plain, types
-    return plain, ["instance", [name, types, *map(_RESULT_PACKER.pack, details)]]
-
-
-def _split_array(array: Any, is_state: bool) -> tuple[Any, Any]:
-    layout = [array.dtype.str, [*array.shape]]
-    if array.dtype.kind == "f" and not np.isfinite(array).all() and (is_state or np.isinf(array).any()):
-        return _split(array.tolist(), is_state)[0], ["infinite array", layout]
-    return (array.tolist(), ["array", layout]) if is_state else (array, None)
-
-
-def _split_dict(table: dict[Any, Any], is_state: bool) -> tuple[Any, Any]:
-    plain, details = {}, []
-    for name, (key, item) in zip(name_keys(table), table.items(), strict=True):
-        plain[name], types = _split(item, is_state)
-        details.append([name, key if type(key) is str else _RESULT_PACKER.pack_key(key), types])
-    loses_nothing = all(name == key and types is None for name, key, types in details)
-    return plain, None if loses_nothing else ["dict", details]
-
-
-def holds_infinity(types: Any) -> bool:
-    """Return whether the result with these types holds infinity."""
-    kind, details = types or (None, ())
-    if kind in ("instance", "object"):
-        return holds_infinity(types[1][1])
-    if kind == "packed":
-        return bool(types[1][1])
-    if kind == "dict":
-        return any(holds_infinity(inner) for _, _, inner in details if inner)
-    if kind in ("list", "tuple", "set", "frozenset"):
-        return any(map(holds_infinity, details or ()))
-    return kind in ("infinity", "infinite array")
-
-
-def restore_types(plain: Any, types: Any) -> Any:
-    """Undo ``split_types``."""
-    if types is None:
-        return plain
-    kind, details = types
-    if kind in ("infinity", "integer"):
-        return float(plain) if kind == "infinity" else int(plain, 16)
-    if kind in ("array", "infinite array"):
-        dtype, shape = details
-        return np.array(plain, dtype).reshape(shape)
-    try:
-        if kind == "packed":
-            return unpack_input(details[0])
-        if kind == "instance":
-            name, inner, *packed = details
-            return rebuild(name, restore_types(plain, inner), *map(unpack_input, packed))
-        if kind == "object":  # up to version 0.21
-            name, inner, model = details
-            content = restore_types(plain, inner)
-            return rebuild(name, {**content, MODEL_KEY: key_from_json(model)} if model else content)
-        if kind == "dict":
-            return {_unpack_key(key): restore_types(plain[name], inner) for name, key, inner in details}
-    except UnreadableInstance:  # a stored run opens also if its classes are gone or have changed
-        return plain
-    items = list(plain if details is None else map(restore_types, plain, details))
-    if kind in ("set", "frozenset"):
-        with contextlib.suppress(TypeError):  # members that have become dicts stay in a list
-            return set(items) if kind == "set" else frozenset(items)
-    return tuple(items) if kind == "tuple" else items

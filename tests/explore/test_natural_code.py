@@ -12,7 +12,7 @@ from decimal import Decimal
 import pytest
 
 import vicinal
-from vicinal import Failure, Simulation, explore, search
+from vicinal import Simulation, explore, search
 
 PAIR = [(0, 1)]
 SHORT = {"duration": 1}
@@ -113,16 +113,35 @@ def test_a_scenario_waits_for_the_start_and_keeps_a_set(tmp_path, virtual):
     assert (eventually["checked"], eventually["flaw"]) == (True, None)
 
 
-@pytest.mark.parametrize(
-    ("value", "lost"), [({1: (2,)}, ""), ([Service()], ""), ([uuid.SafeUUID.safe], "SafeUUID")]
-)
-def test_the_conversion_is_blamed_only_for_what_it_has_changed(value, lost):
-    async def agent(node):
-        return value
+class Log:
+    def __init__(self):
+        self.entries = []
 
-    with pytest.raises(Failure) as caught:
-        explore(PAIR, agent, eventually=[lambda net: False])
-    assert str(caught.value).partition("changed each ")[2].partition(".")[0] == lost
+
+async def keep_log(node):
+    node.state["log"] = Log()
+    node.state["log"].entries.append(node.id)
+
+
+def have_logs(net):
+    return all(isinstance(state["log"], Log) for state in net.states.values())
+
+
+def test_a_state_may_hold_any_object_of_the_users_own_classes():
+    result = vicinal.run(PAIR, keep_log, eventually=[have_logs], virtual=True, out=False)
+    assert result.passed
+    assert list(result.states.values())[1]["log"].entries == [list(result.states)[1]]
+    assert any("each Log arrives as a SimpleNamespace" in notice for notice in result.notices)
+    assert all(
+        type(state["log"]) is Log for state in vicinal.Simulation(PAIR, keep_log).run().states.values()
+    )
+
+
+@pytest.mark.processes
+@pytest.mark.extended("real processes")
+def test_a_condition_in_processes_does_not_judge_an_object_that_has_lost_its_class():
+    with pytest.raises(Failure, match="loses each Log when it leaves its process"):
+        vicinal.run(PAIR, keep_log, eventually=[have_logs], duration=1, out=False)
 
 
 def test_agents_in_a_search_draw_different_random_ids():

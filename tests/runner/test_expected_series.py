@@ -1,9 +1,10 @@
-"""Test that a returned Series is held against an expected one by its labels."""
+"""Test that a returned Series or frame is held against an expected one by its labels."""
 
 import pandas as pd
 import pytest
 
 import vicinal
+from vicinal._cli import entry_point
 
 
 def return_series(config):
@@ -21,3 +22,48 @@ def test_the_order_of_the_labels_does_not_matter(entries, is_right, as_function)
     expected = (lambda inputs: answer) if as_function else answer
     result = vicinal.run([("a", "b")], return_series, expected=expected, lockstep=True, out=False)
     assert result.passed == is_right
+
+
+FRAME = pd.DataFrame({"pv": [1.0, 2.0], "ev": [3.0, 4.0]}, index=["x", "y"])
+FORMS = {
+    "function": (lambda table: table, lambda inputs: FRAME),
+    "by agent": (lambda table: table, {"a": FRAME, "b": FRAME}),
+    "in a dict": (lambda table: {"plan": [table], "kind": "day"}, {"plan": [FRAME], "kind": "day"}),
+    "Series by agent": (lambda table: table.iloc[:, 0], dict.fromkeys("ab", FRAME["pv"])),
+}
+TABLES = {
+    "same": (FRAME, True),
+    "reversed rows": (FRAME[::-1], True),
+    "numbered rows": (FRAME.reset_index(drop=True), True),
+    "swapped labels": (FRAME.set_axis(["y", "x"]), False),
+    "other labels": (FRAME.set_axis(["x", "z"]), False),
+}
+
+
+def run_returning(value, expected, out=False):
+    def agent(config):
+        yield vicinal.Say(0)
+        return config.rules["value"]
+
+    return vicinal.run([("a", "b")], agent, rules={"value": value}, expected=expected, lockstep=True, out=out)
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("case", TABLES)
+def test_a_table_is_compared_by_its_labels_wherever_it_is(form, case):
+    (wrap, expected), (table, is_right) = FORMS[form], TABLES[case]
+    assert run_returning(wrap(table), expected).passed == is_right
+
+
+@pytest.mark.parametrize(
+    ("value", "is_right"),
+    [(FRAME[["ev", "pv"]], True), (FRAME.to_numpy(), True), (FRAME.set_axis(["ev", "pv"], axis=1), False)],
+)
+def test_columns_are_labels_too_also_in_a_stored_run(value, is_right, tmp_path):
+    assert run_returning(value, lambda inputs: FRAME, tmp_path / "run").passed == is_right
+    assert (entry_point.main(["check", str(tmp_path / "run")]) == 0) == is_right
+
+
+def test_labels_that_are_the_nodes_still_count():
+    expected = pd.Series({"a": 1.0, "b": 2.0})
+    assert not run_returning(expected.set_axis(["b", "a"]), expected).passed

@@ -9,6 +9,7 @@ from pathlib import Path  # noqa: TC003
 from types import SimpleNamespace
 from typing import Annotated, NamedTuple
 
+import numpy as np
 import pydantic
 import pytest
 from pydantic import Base64Bytes, BaseModel, Field, SecretStr, field_serializer, model_serializer
@@ -284,3 +285,56 @@ def test_an_input_that_becomes_a_list_gets_a_notice():
     result = vicinal.run(PAIR, echo, private={0: loads, 1: loads}, lockstep=True, warn=notices.append)
     assert result.values[0] == [1, 2]
     assert [notice.name for notice in notices if "Series arrives as a list" in notice] == ["changed-types"]
+
+
+class Edge(NamedTuple):
+    start: int
+    end: int
+
+
+class Rank(enum.IntEnum):
+    HIGH = 2
+
+
+@pytest.mark.parametrize(
+    ("key", "plain"), [(Edge(0, 1), (0, 1)), (Rank.HIGH, 2), ((Rank.HIGH, "a"), (2, "a"))]
+)
+def test_a_key_of_the_store_keeps_its_class_and_equals_the_plain_key(key, plain):
+    encoded = {}
+    Store(encoded, lambda: None, codec.STANDARD_FORMAT)[key] = "old"
+    restarted = Store(encoded, lambda: None, codec.STANDARD_FORMAT)
+    restarted[plain] = "new"
+    assert repr(dict(restarted)) == repr({key: "new"})
+    del restarted[key]
+    restarted[plain] = "plain"
+    assert repr(dict(restarted)) == repr({plain: "plain"})
+
+
+def show_rule(config):
+    yield vicinal.Say()
+    return config.rules["w"]
+
+
+@pytest.mark.parametrize("key", ["mechanism.rules.w[1]", "mechanism.rules.w.1"])
+@pytest.mark.parametrize(
+    ("given", "entry", "wanted"),
+    [
+        (range(3), 7, [0, 7, 2]),
+        (np.array(["a", "b"]), "long", np.array(["a", "long"])),
+        (pd.Series({"pv": 1, "ev": 2}, name="kW"), 0.5, pd.Series({"pv": 1, "ev": 0.5}, name="kW")),
+    ],
+    ids=["range", "text", "Series"],
+)
+def test_an_override_replaces_one_entry(given, entry, wanted, key):
+    result = vicinal.run(
+        [(0, 1)], show_rule, rules={"w": given}, overrides={key: entry}, lockstep=True, out=False
+    )
+    assert repr(result.values[0]) == repr(wanted)
+
+
+def test_an_index_that_could_be_a_label_or_a_position_is_refused():
+    rules = {"w": pd.Series([1.0, 2.0], index=[1, 2])}
+    with pytest.raises(vicinal.ScenarioError, match="w has no entries by position; replace it as a whole"):
+        vicinal.run(
+            [(0, 1)], show_rule, rules=rules, overrides={"mechanism.rules.w[1]": 7}, lockstep=True, out=False
+        )

@@ -1,9 +1,8 @@
 """Check and complete the inputs, rules and expected answer of a user's function."""
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from vicinal._functions.answer_forms import get_labels, without_labels
 from vicinal.interface.errors import ScenarioError, invalid
 from vicinal.node._arrays.references import find_parts
 from vicinal.node._values.typed_json import PACKED_NAN, find_refusal, find_tag, is_json_data, pack_input
@@ -22,16 +21,12 @@ def index_rows_by_node(private: Any) -> Any:
     return private.to_dict() if private.ndim == 1 else private.to_dict("index")
 
 
-def complete_function_inputs(data: dict[str, Any], nodes: Mapping[str, Hashable]) -> None:
+def complete_function_inputs(data: dict[str, Any]) -> None:
     """Pack what files and overrides have added to the unvalidated sections, such as ``inf``.
 
     Raises:
         Invalid: naming the first value that cannot be stored.
     """
-    labels = get_labels(data["mechanism"].get("expected"))
-    names = [*map(str, nodes.values())]
-    if labels == names:  # they add nothing
-        data["mechanism"] |= without_labels(data["mechanism"])
     for name, key in _USERS_DATA:
         section = data.get(name)
         if isinstance(section, dict) and not is_json_data(section.get(key)):

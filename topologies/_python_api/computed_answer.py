@@ -35,7 +35,7 @@ def with_computed_answer(
         answer = to_builtin_types(ExpectedAnswer(function, loaded, takes_graph=takes_graph).to_json())
         data: dict[str, Any] = {"mechanism": {"name": section.name, "expected": answer}}
         array_files = read_array_files(data, loaded.path.parent)
-        complete_function_inputs(data, loaded.nodes)
+        complete_function_inputs(data)
         stated = {key: getattr(section, key) for key in section.model_fields_set}
         section = type(section).model_validate(stated | data["mechanism"])
     loaded = replace(

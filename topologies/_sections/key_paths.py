@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from vicinal.interface.errors import ScenarioError, format_key_path
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
 from vicinal.node._values.nodes import key_from_json
-from vicinal.node._values.typed_json import add_key, find_tag, open_tuple
+from vicinal.node._values.typed_json import add_key, find_tag, make_entries_editable, open_tuple
 
 _SEGMENT = re.compile(r"""\s*(?:"([^"]*)"|'([^']*)')((?:\[-?\d+\])*)\s*(?=\.|\Z)|([^.]*)""")
 _INDEXED = re.compile(r"(.+?)((?:\[-?\d{1,18}\])+)")
@@ -98,22 +98,25 @@ def find_place(data: dict[str, Any], segments: list[str], description: str) -> P
     ids = {name: agent for agent, name in names.items()}
     for segment in segments:
         if path:
-            container = open_tuple(
-                container.setdefault(path[-1], {}) if isinstance(container, dict) else container[path[-1]]
-            )
+            container = _enter(container, path[-1])
         is_name = isinstance(container, dict) and segment not in container and ids.get(segment) in container
         key = ids[segment] if is_name else segment
         *steps, last = _list_steps(container, key, f"{description}: {format_key_path(path)}")
         for step in steps:
-            container = open_tuple(
-                container.setdefault(step, {}) if isinstance(container, dict) else container[step]
-            )
+            container = _enter(container, step)
         path += [*steps, last]
         if isinstance(container, list) or last in container:
             known = len(path)
         else:
             add_key(container, str(last))
     return Place(container, tuple(path), known)
+
+
+def _enter(container: Any, key: str | int) -> Any:
+    """Return the table or list at a key, in which an entry can be replaced. A missing one is created."""
+    value = container.setdefault(key, {}) if isinstance(container, dict) else container[key]
+    container[key] = make_entries_editable(value)
+    return open_tuple(container[key])
 
 
 def _list_steps(container: object, segment: str, subject: str) -> list[str | int]:
@@ -133,7 +136,11 @@ def _list_steps(container: object, segment: str, subject: str) -> list[str | int
     value: Any = container.get(match[1])
     indices = _INDEX.findall(match[2])
     for position, index in enumerate(map(int, indices)):
-        value = open_tuple(value)
+        value = open_tuple(make_entries_editable(value))
+        if isinstance(value, dict) and find_tag(value):
+            raise ScenarioError(
+                f"{subject}.{match[1]} has no entries by position; replace it as a whole, or give a list"
+            )
         if isinstance(value, dict) and ARRAY_KEY in value:
             return [*steps, *indices[position:]]
         if not _has_index(value, index):

@@ -29,7 +29,7 @@ from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import Invalid, format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node._values.typed_json import restore_types
+from vicinal.node._values.plain import restore_types
 from vicinal.node.protocol._measuring.long_estimate import ESTIMATE_ERROR
 from vicinal.node.protocol._measuring.measurement_names import MAX_RECORDED_ENTRIES
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import numpy as np
 
+from vicinal._functions.answer_labels import add_labels
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.classes import can_declare, find_name
 from vicinal.node._values.data_limits import describe_excess
@@ -15,8 +16,6 @@ from vicinal.node._values.instances import KNOWN_TYPES, name_known_type, show_pl
 from vicinal.node._values.standard_types import sort_members
 from vicinal.node._values.typed_json import are_plain_scalars, name_keys, pack_input, stays_array
 
-# A Series is stored as {LABELS_TAG: its labels as text, "entries": its values}.
-LABELS_TAG = "vicinal:labels"
 _SEQUENCES = (list, tuple)
 _SETS = (set, frozenset)
 
@@ -27,41 +26,25 @@ class Mismatch(Exception):
 
 def pack_answer(answer: Any) -> Any:
     """Return an expected answer as a scenario holds it, except that arrays of numbers stay."""
-    if hasattr(answer, "iloc") and answer.ndim == 1:
-        return {LABELS_TAG: name_keys(answer.index), "entries": _pack_part(answer)}
-    return _pack_part(answer.to_dict("index") if hasattr(answer, "iloc") else answer)
+    is_frame = hasattr(answer, "iloc") and answer.ndim > 1  # its rows may be the agents' answers
+    return pack_part(answer.to_dict("index") if is_frame else answer)
 
 
-def without_labels(mechanism: Any) -> Any:
-    """Return the section ``[mechanism]`` with only the entries of an expected Series, as 0.11 hashed it."""
-    expected = mechanism.get("expected") if isinstance(mechanism, dict) else None
-    return mechanism | {"expected": mechanism["expected"]["entries"]} if get_labels(expected) else mechanism
-
-
-def get_labels(answer: object) -> list[str]:
-    """Return the labels of a packed Series, and none for any other answer."""
-    return answer.get(LABELS_TAG, []) if isinstance(answer, dict) else []
-
-
-def read_series_labels(value: Any) -> list[str]:
-    """Return the labels of a Series as text, and none for any other value."""
-    return name_keys(value.index) if hasattr(value, "iloc") and value.ndim == 1 else []
-
-
-def _pack_part(part: Any) -> Any:
+def pack_part(part: Any) -> Any:
     """Do as ``pack_input``, but without tags for tuples and keys, which the comparison does not need."""
-    if hasattr(part, "iloc") and part.ndim > 1 and stays_array(part.to_numpy()):
-        return part.to_numpy()
+    if hasattr(part, "iloc"):
+        is_matrix = part.ndim > 1 and stays_array(part.to_numpy())
+        return add_labels(part, part.to_numpy() if is_matrix else pack_part(show_plain(part)))
     if isinstance(part, float) and math.isnan(part):  # no answer holds one, so it stays to be refused
         return part
     if _is_compared_by_parts(part):
-        return _pack_part(show_plain(part))
+        return pack_part(show_plain(part))
     if isinstance(part, Mapping):
-        return dict(zip(name_keys(part), map(_pack_part, part.values()), strict=True))
+        return dict(zip(name_keys(part), map(pack_part, part.values()), strict=True))
     if isinstance(part, range) and (problem := describe_excess(part)):
         raise ScenarioError(f"expected: {part!r} {problem}")
     if isinstance(part, list | tuple | range):
-        return [*part] if are_plain_scalars(part) else [*map(_pack_part, part)]
+        return [*part] if are_plain_scalars(part) else [*map(pack_part, part)]
     return pack_input(part)
 
 
@@ -144,6 +127,8 @@ def pair_numbers(returned: Any, target: Any, place: str = "") -> Iterator[tuple[
 def _to_containers(value: Any, other: Any = None) -> Any:
     """Return an array, a frame or an instance as lists and dicts, to be compared with ``other``."""
     if hasattr(value, "iloc") and isinstance(other, dict):
+        if value.index.has_duplicates:  # which a dict would lose
+            value = value.set_axis(name_keys(value.index))
         return value.to_dict() if value.ndim == 1 else value.to_dict("index")
     cls: Any = type(value)
     known = KNOWN_TYPES.get(name_known_type(cls) or "")

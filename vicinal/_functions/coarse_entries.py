@@ -19,7 +19,7 @@ from vicinal.interface._judging.coarse_answers import (
     word_coarse_answer,
 )
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node._values.typed_json import restore_types
+from vicinal.node._values.plain import restore_types
 from vicinal.node.consensus.average import MAX_SCALE_INFLATION
 from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 

@@ -14,9 +14,10 @@ from vicinal.node._user_code.imports import import_object
 from vicinal.node._values.decoder import decode_body, decode_if_tagged
 from vicinal.node._values.encoder import encode_snapshot
 from vicinal.node._values.nodes import Nodes
+from vicinal.node._values.plain import holds_infinity
 from vicinal.node._values.sent_floats import ORDINARY_LIMIT
 from vicinal.node._values.tags import SCALAR_TYPES
-from vicinal.node._values.typed_json import holds_infinity, unpack_input
+from vicinal.node._values.typed_json import unpack_input
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
 from vicinal.node.protocol._rules.wire_format import wire_format_of

@@ -7,7 +7,7 @@ import numpy as np
 
 from vicinal._functions.estimate_errors import ENDS_NOT_FINITE
 from vicinal.interface.errors import format_name_list
-from vicinal.node._values.typed_json import holds_infinity
+from vicinal.node._values.plain import holds_infinity
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray

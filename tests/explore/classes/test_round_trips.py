@@ -20,7 +20,8 @@ from vicinal.node._user_code.classes import OBJECT_TAG, find_name
 from vicinal.node._values.decoder import decode
 from vicinal.node._values.encoder import encode
 from vicinal.node._values.instances import KNOWN_TYPES, UnreadableInstance, rebuild_plain
-from vicinal.node._values.typed_json import pack_input, restore_types, split_types, unpack_input
+from vicinal.node._values.plain import restore_types, to_plain
+from vicinal.node._values.typed_json import pack_input, unpack_input
 
 T = TypeVar("T")
 INTEGERS = st.integers(-(2**63), 2**63)
@@ -50,7 +51,7 @@ def give_as_input(value):
 
 
 def report(value):
-    return restore_types(*json.loads(json.dumps(split_types(value), allow_nan=False)))
+    return restore_types(*json.loads(json.dumps(to_plain(value), allow_nan=False)))
 
 
 @pytest.mark.extended("a property over many values")

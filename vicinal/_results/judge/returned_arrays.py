@@ -11,7 +11,7 @@ from vicinal.node._arrays import references
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node._user_code.classes import find_class
 from vicinal.node._user_code.given_code import GIVEN_CODE, GivenCode
-from vicinal.node._values.typed_json import holds_infinity, restore_types
+from vicinal.node._values.plain import holds_infinity, restore_types
 from vicinal.node.protocol._measuring.measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.node.protocol.plain_data import to_plain_data
 
