@@ -1,11 +1,14 @@
 """Test the messages about packages that the user's code imports and the images lack."""
 
+import inspect
 import re
 from importlib.metadata import version
 from types import SimpleNamespace
 
+import networkx as nx
 import pytest
 
+import vicinal
 from vicinal._base.spelling import spell_options_as_flags
 from vicinal._deploy.compose import build_context
 from vicinal._deploy.compose.project import ComposeOptions, write_project
@@ -114,3 +117,28 @@ def test_the_images_get_this_python_unless_the_user_chooses(warnings_of, tmp_pat
     assert generate() == (first_base, first_tag, True)
     assert read_variable(project / ".env", "VICINAL_PYTHON_IMAGE") is None
     assert read_variable(project / ".env", "MINE") == "1"
+
+
+def pass_on(config):
+    yield vicinal.Say(1)
+    return len(config.private)
+
+
+@pytest.mark.extended("imports pandas and networkx")
+@pytest.mark.parametrize("place", ["private", "rules"])
+@pytest.mark.parametrize(("kind", "needs_pandas"), [("list", False), ("graph", False), ("Series", True)])
+def test_the_images_get_the_packages_that_rebuild_the_inputs(
+    place, kind, needs_pandas, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(build_context, "pack_installed_vicinal", lambda: ("vicinal.whl", b""))
+    (tmp_path / "passes_on.py").write_text(f"import vicinal\n{inspect.getsource(pass_on)}")
+    monkeypatch.syspath_prepend(tmp_path)
+    value = {"list": [1.0], "graph": nx.path_graph(2), "Series": pytest.importorskip("pandas").Series([1.0])}[
+        kind
+    ]
+    inputs = {"private": {0: [value], 1: []}} if place == "private" else {"rules": {"table": value}}
+    vicinal.compose([(0, 1)], import_object("passes_on:pass_on"), out=tmp_path / "project", **inputs)
+    context = tmp_path / "project/build-context"
+    lines = [line for path in context.glob("requirements*.txt") for line in path.read_text().splitlines()]
+    assert "networkx" in lines
+    assert (f"pandas=={version('pandas')}" in lines) == needs_pandas

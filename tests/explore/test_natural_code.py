@@ -140,7 +140,7 @@ def test_a_state_may_hold_any_object_of_the_users_own_classes():
 @pytest.mark.processes
 @pytest.mark.extended("real processes")
 def test_a_condition_in_processes_does_not_judge_an_object_that_has_lost_its_class():
-    with pytest.raises(Failure, match="loses each Log when it leaves its process"):
+    with pytest.raises(vicinal.Failure, match="loses each Log when it leaves its process"):
         vicinal.run(PAIR, keep_log, eventually=[have_logs], duration=1, out=False)
 
 
