@@ -125,18 +125,18 @@ def find_place_columns(table: AnswerTable) -> list[int]:
     ]
 
 
-def find_choice_columns(table: AnswerTable, notes: list[str]) -> list[int]:
+def find_choice_columns(table: AnswerTable) -> list[int]:
     """Return the indices of the columns whose cells name choices, best first, or [] if there are none.
 
     Raises:
         Invalid: if the table can be read in several ways.
     """
     if table.options.is_complete and table.selected_singly:
-        return _find_unlabelled_columns(table, notes)  # the options outrank the words of the headings
+        return _find_unlabelled_columns(table)  # the options outrank the words of the headings
     return (
         _find_numbered_choice_columns(table)
         or _find_wish_columns(table)
-        or _find_unlabelled_columns(_add_dates(table), notes)
+        or _find_unlabelled_columns(_add_dates(table))
     )
 
 
@@ -278,7 +278,7 @@ def _add_dates(table: AnswerTable) -> AnswerTable:
     return table
 
 
-def _find_unlabelled_columns(table: AnswerTable, notes: list[str]) -> list[int]:
+def _find_unlabelled_columns(table: AnswerTable) -> list[int]:
     """Find the columns that name choices although no header says so: those that the options declare to be in
     order, or else a form's only question.
     """

@@ -216,9 +216,11 @@ class SummaryContract(ABC):
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """Return the quantity of each good that this agent gets if it announces this demand."""
 
-    @abstractmethod
     def price(self, view: SummaryView) -> Vector:
-        """Return the price that this agent pays per unit of each good."""
+        """Return the price that this agent pays per unit of each good. For private goods, it is the total
+        demand that its neighbours relay, divided by the price scale.
+        """
+        return (view.own + view.others) / self.delta
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """Return the tax on the gap between the agent's demand and a neighbour's copy of it. This tax is 0
@@ -253,12 +255,6 @@ class EchoContract(SummaryContract):
         its own demand and the others' total demand.
         """
         return self._own * demand - self._other * view.others + self.share
-
-    def price(self, view: SummaryView) -> Vector:
-        """Return the agent's price: the total demand that its neighbours relay, divided by the
-        price scale.
-        """
-        return (view.own + view.others) / self.delta
 
 
 class AnchoredContract(SummaryContract):
@@ -298,12 +294,6 @@ class AnchoredContract(SummaryContract):
         its own demand and the others' total demand.
         """
         return self.rest * demand - self.weight * view.others + self.share
-
-    def price(self, view: SummaryView) -> Vector:
-        """Return the agent's price: the total demand that its neighbours relay, divided by the
-        price scale.
-        """
-        return (view.own + view.others) / self.delta
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """Return the tax on the squared gap between the agent's demand and a neighbour's copy of

@@ -20,6 +20,7 @@ from vicinal.mechanisms.network._protocol.prices.constraint_price import (
     EXCESS_DEMAND_NOISE,
     PriceDynamics,
     StepSizeSafeguard,
+    advance_momentum,
     moves_in_same_direction,
 )
 from vicinal.mechanisms.network._protocol.prices.receiver_prices import extrapolate_one_step
@@ -82,8 +83,7 @@ class OffsetPrices:
         """
         beta = 0.0
         if self._dynamics.is_fast_rule:
-            counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
-            beta = (counter - 1.0) / self._counter
+            self._counter, beta = advance_momentum(self._counter)
         self.announced = {i: p + beta * (p - self._before[i]) for i, p in self._offsets.items()}
         w = [self.announced[i] for i in self._members]
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
