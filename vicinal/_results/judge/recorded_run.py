@@ -15,7 +15,6 @@ from vicinal._results.judge.run_statistics import RunReports
 from vicinal._results.judge.tolerance_costs import clear_counts_to_tolerance
 from vicinal._results.record.recording.failed_record import FAILED_RECORD_REASON
 from vicinal._results.record.run_files.directory import read_meta
-from vicinal._results.record.run_files.other_arithmetic import list_unrepeatable
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -99,7 +98,11 @@ class RecordedRun:
     @property
     def _unrepeatable(self) -> tuple[str, ...]:
         """The checks and keys of ``result.json`` that need arithmetic which this version lacks."""
-        return list_unrepeatable(self.whole, self.directory) if self.directory.is_dir() else ()
+        return (
+            self.whole.family._list_unrepeatable(self.whole, self.directory)
+            if self.directory.is_dir()
+            else ()
+        )
 
     def judged(self) -> Result:
         """Evaluate the run again from the agents' final reports and recorded measurements, including the slow

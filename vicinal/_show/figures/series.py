@@ -11,7 +11,6 @@ from numpy.typing import NDArray
 
 from vicinal._functions.agent_errors import fill_forward
 from vicinal._results.judge.departures import find_departed_agents
-from vicinal._results.record.run_files.other_arithmetic import list_unrepeatable
 from vicinal._show.figures.thinning import Thinning, find_gaps, has_more_on_disk, read_whole_curves
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
@@ -105,7 +104,7 @@ def series_of_quantity(
             # The first sample serves if a value did not change.
             start = np.where(np.isnan(start), values[:1], start)
             rounds, values = np.append(0, rounds), np.concatenate([start, values])
-    elif run.directory is not None and list_unrepeatable(run.loaded, run.directory):
+    elif run.directory is not None and run.loaded.family._list_unrepeatable(run.loaded, run.directory):
         return []  # these curves are computed from the record, which would give wrong ones
     else:
         recorded = quantity.read(run.record, run.loaded.game(), run.largest_component)

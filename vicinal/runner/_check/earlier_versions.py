@@ -7,7 +7,7 @@
   the very tolerance which it had met. If you change what a check measures, also change its name or tolerance.
 - A replay that differs proves nothing, because the agents may compute otherwise today.
 - If the agents are known to have had other arithmetic, no recomputation proves anything, and the run is
-  judged by its recorded outcome. ``other_arithmetic`` lists these runs.
+  judged by its recorded outcome. ``Mechanism._list_unrepeatable`` tells which runs these are.
 - A run that has failed still fails, unless the user has set a tolerance or left its outcome unchecked.
 - Stored code that no longer works is refused, and is no fault of the run.
 """
