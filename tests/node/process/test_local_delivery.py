@@ -145,6 +145,10 @@ async def test_an_unrecorded_agent_still_shows_its_measurements_and_ends_on_time
     assert running.results()["b"]["result"]["ended_at"] == 2.0
 
 
+def test_the_agents_of_a_large_host_keep_fewer_messages():
+    assert [DiagramWindow(agents).create_log().maxlen for agents in (1, 50, 100, 5000)] == [40, 40, 20, 8]
+
+
 def test_final_reports_leave_out_only_the_messages_that_the_diagram_cannot_show():
     rng, window = random.Random(0), DiagramWindow()
     agents = [[(rng.random(), "a", b"") for _ in range(rng.randrange(KEPT_DELIVERIES))] for _ in range(30)]
