@@ -1,8 +1,6 @@
-"""Keep the arrays that an agent returns, and carry them in its final report to another process."""
+"""Carry the arrays that an agent returns in its final report to another process."""
 
 import base64
-import json
-from collections.abc import Callable
 from typing import Any
 
 import numpy as np
@@ -12,35 +10,6 @@ from vicinal.node._arrays.array_file import ArrayFile, ArrayFileError
 from vicinal.node._arrays.references import KEY
 
 _ATTACHMENT_KEYS = {KEY, "dtype", "shape", "base64"}
-
-
-def to_json_with_references(value: object, default: Callable[[Any], object]) -> Any:
-    """Convert a return value to JSON data, with a bound reference for each array.
-
-    Args:
-        default: converts other objects, as for ``json.dumps``.
-    Raises:
-        TypeError, ValueError: as ``json.dumps`` does, and for an array that is not finite.
-    """
-    files: dict[str, ArrayFile] = {}
-
-    def convert(part: object) -> object:
-        if not references.is_array(part):
-            return default(part)
-        array = references.to_numpy(part)
-        file = ArrayFile.in_memory(array)
-        if not np.isfinite(array).all():
-            raise ArrayFileError("got an array with NaN or infinity; expected finite numbers")
-        files[file] = file
-        return {KEY: file}
-
-    data = json.loads(json.dumps(value, allow_nan=False, default=convert))
-    for reference in references.find_parts(data, references.is_reference):
-        if reference[KEY] not in files:
-            raise ArrayFileError(
-                f"got {reference!r:.100}; expected another key, as this one marks a stored array"
-            )
-    return references.bind_references(data, files)
 
 
 def attach_arrays(value: Any) -> Any:

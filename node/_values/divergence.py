@@ -3,14 +3,13 @@
 An agent may send and return infinity, except just after it has sent or received a huge float, or once NumPy
 has overflowed or divided by zero in its code. This misses an overflow outside NumPy that no message
 foreshadows, one under the agent's own ``np.errstate``, and one before the agent resumed from a snapshot or a
-store. With NumPy 1, only the messages of async agents are watched.
+store.
 """
 
 import contextvars
 import sys
 import warnings
 from collections.abc import Callable, Iterator
-from functools import partial
 from math import inf
 from typing import Any
 
@@ -24,7 +23,6 @@ from vicinal.node._user_code.classes import IN_AGENT
 # to overflow.
 HUGE_FLOAT = 1e100
 _HUGE = {8: HUGE_FLOAT, 4: 1e12, 2: 200.0}
-_ERRORS_ARE_PER_CONTEXT = not np.__version__.startswith("1.")
 
 
 def has_infinity(value: object) -> bool:
@@ -82,10 +80,8 @@ class DivergenceGuard:
         self.run(IN_AGENT.set, True)
         if decimal := sys.modules.get("decimal"):  # a copied context would still share this object
             self.run(decimal.setcontext, decimal.getcontext().copy())
-        if _ERRORS_ARE_PER_CONTEXT:  # entering a context is far cheaper than `np.errstate` in every step
-            self.run(np.errstate(**settings).__enter__)
-        else:
-            self.run = partial(_call_with_errstate, self.run, settings)
+        # Entering a context is far cheaper than `np.errstate` in every step.
+        self.run(np.errstate(**settings).__enter__)
 
     def refuse_if_diverged(self, subject: str, *latest_bodies: object) -> None:
         """Raise ``ValueError`` if the infinity in ``subject`` seems to come from divergence."""
@@ -97,8 +93,3 @@ class DivergenceGuard:
                 f"{problem}: NumPy reported {self._log.error!r}. If that is intended, compute it inside "
                 '`with np.errstate(all="ignore")`'
             )
-
-
-def _call_with_errstate(run: Callable[..., Any], settings: dict[str, Any], *arguments: object) -> Any:
-    with np.errstate(**settings):
-        return run(*arguments)

@@ -14,6 +14,9 @@ from typing import Any
 import numpy as np
 
 from vicinal.broker._arrays import has_portable_type
+from vicinal.node._arrays.array_file import ArrayFile
+from vicinal.node._arrays.references import KEY as ARRAY_KEY
+from vicinal.node._arrays.references import is_reference, to_numpy
 from vicinal.node._values.conversions import is_own_object, report_conversion
 from vicinal.node._values.data_limits import TOO_DEEP, describe_excess
 from vicinal.node._values.instances import (
@@ -47,7 +50,7 @@ def split_result(value: Any, subject: str) -> tuple[Any, Any]:
         return to_plain(value)
     except RecursionError:
         raise ValueError(f"{subject} {TOO_DEEP}") from None
-    except TypeError as error:
+    except (TypeError, ValueError) as error:
         raise ValueError(f"{subject}: {error}") from None
 
 
@@ -58,9 +61,10 @@ def require_reportable(data: Any, subject: str) -> None:
 
 
 def to_plain(value: Any, *, is_state: bool = False, lost_classes: set[str] | None = None) -> tuple[Any, Any]:
-    """Return a result as plain data, and its types: [kind, details], or None if JSON loses nothing.
+    """Return a result as JSON data, and its types: [kind, details], or None if JSON loses nothing.
 
-    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf".
+    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf", and
+    an array a bound reference.
 
     Args:
         is_state: whether it may hold NaN, and its arrays become lists, so that the types describe them.
@@ -68,6 +72,7 @@ def to_plain(value: Any, *, is_state: bool = False, lost_classes: set[str] | Non
             may the value hold any object of the user's own classes, which is reported by its attributes.
     Raises:
         TypeError: naming a part that cannot travel, and its place.
+        ValueError: for NaN, which is the sign of divergence.
     """
     try:
         return _Splitter(is_state, lost_classes).split(value)
@@ -85,8 +90,7 @@ class _Splitter:
     def split(self, value: Any) -> tuple[Any, Any]:
         kind: Any = type(value)
         if kind is float:
-            is_text = math.isinf(value) or (self._is_state and math.isnan(value))
-            return (str(value), ["infinity", None]) if is_text else (value, None)
+            return (value, None) if math.isfinite(value) else (self._spell(value), ["infinity", None])
         if kind in JSON_SCALARS:
             is_huge = kind is int and value.bit_length() > _MAX_FLOAT_BITS
             return (hex(value), ["integer", None]) if is_huge else (value, None)
@@ -99,8 +103,13 @@ class _Splitter:
         if isinstance(value, np.generic) and has_portable_type(value):
             return self.split(value.item())
         if stays_array(value):
-            return self._split_array(value) if kind is np.ndarray else (value, None)
+            return self._split_array(value) if kind is np.ndarray else self.split(np.asarray(to_numpy(value)))
         return self._split_object(value)
+
+    def _spell(self, number: float) -> str:
+        if math.isnan(number) and not self._is_state:
+            raise ValueError("got nan; expected finite numbers, or None in place of NaN")
+        return str(number)
 
     def _split_object(self, value: Any) -> tuple[Any, Any]:
         cls: Any = type(value)
@@ -130,16 +139,21 @@ class _Splitter:
 
     def _split_array(self, array: Any) -> tuple[Any, Any]:
         layout = [array.dtype.str, [*array.shape]]
-        is_finite = array.dtype.kind != "f" or np.isfinite(array).all()
-        if not is_finite and (self._is_state or np.isinf(array).any()):
+        if array.dtype.kind == "f" and not np.isfinite(array).all():
+            if not self._is_state and np.isnan(array).any():
+                raise ValueError("got an array with NaN; expected finite numbers")
             return self.split(array.tolist())[0], ["infinite array", layout]
-        return (array.tolist(), ["array", layout]) if self._is_state else (array, None)
+        if self._is_state:
+            return array.tolist(), ["array", layout]
+        return {ARRAY_KEY: ArrayFile.in_memory(array)}, None
 
     def _split_dict(self, table: dict[Any, Any]) -> tuple[Any, Any]:
         plain, details = {}, []
         for name, (key, item) in zip(name_keys(table), table.items(), strict=True):
             plain[name], types = self.split(item)
             details.append([name, key if type(key) is str else RESULT_PACKER.pack_key(key), types])
+        if is_reference(plain) and not self._is_state:
+            raise ValueError(f"got {plain!r:.100}; expected another key, as this one marks a stored array")
         loses_nothing = all(name == key and types is None for name, key, types in details)
         return plain, None if loses_nothing else ["dict", details]
 

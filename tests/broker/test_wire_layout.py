@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from vicinal.broker import _arrays, codec
-from vicinal.broker._body_size import LARGE_ARRAY_BYTES, measure_body
+from vicinal.broker._body_size import measure_array
 
 MIB = 2**20
 TYPED = codec.WireFormat(typed_arrays=True)
@@ -56,10 +56,10 @@ def test_an_almost_valid_array_is_malformed(code, digits):
 
 @pytest.mark.parametrize(("wire", "dimensions"), [(codec.STANDARD_FORMAT, 4), (TYPED, 32)])
 def test_an_array_may_have_as_many_dimensions_as_the_limit(wire, dimensions):
-    array = np.ones((LARGE_ARRAY_BYTES // 8, *[1] * (dimensions - 1)))
+    array = np.ones((10_000, *[1] * (dimensions - 1)))
     payload = codec.encode_body(array, wire)
     assert codec.unpack(payload, typed_arrays=wire.typed_arrays).shape == array.shape
-    assert measure_body(array, wire) == len(payload)
+    assert measure_array(array.shape, array.dtype) == len(payload)
 
 
 def test_an_array_that_skips_the_wire_is_a_copy_like_one_that_arrives():
@@ -148,15 +148,14 @@ def test_a_higher_size_limit_is_advised_only_if_there_is_one(monkeypatch, mib, a
         codec.encode(prefix, 0, 0, "kind", bytes(mib << 20))
 
 
-def test_a_large_array_of_complex_numbers_has_no_size():
+def test_a_large_array_of_complex_numbers_is_refused():
     with pytest.raises(TypeError):
-        measure_body(np.ones(LARGE_ARRAY_BYTES, complex), TYPED)
+        codec.encode_body(np.ones(70_000, complex), TYPED)
 
 
-@pytest.mark.skipif(np.lib.NumpyVersion(np.__version__) < "2.0.0", reason="NumPy 1 has no such arrays")
 def test_an_array_with_a_dimension_too_many_is_refused_by_its_sender():
     with pytest.raises(TypeError):
-        measure_body(np.ones((LARGE_ARRAY_BYTES, *[1] * 32), "u1"), TYPED)
+        codec.encode_body(np.ones((70_000, *[1] * 32), "u1"), TYPED)
 
 
 @pytest.mark.parametrize("typed", [False, True])

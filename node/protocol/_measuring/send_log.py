@@ -12,7 +12,6 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal.broker import codec
-from vicinal.broker._body_size import measure_body
 from vicinal.node._values.nodes import Nodes
 from vicinal.node._values.tags import measure_tags
 from vicinal.node.protocol._measuring.cost_spans import CostSpans, split_packed_rows
@@ -88,7 +87,7 @@ class SendLog:
             if self._links:
                 link_round = self._links.count_round(round_, say.kind)
                 if say.body is not None and (down := len(self._links.list_down(link_round, say.kind))):
-                    body_size = measure_body(say.body, wire_format_of(self._config)) - measure_tags(say.body)
+                    body_size = len(codec.pack(say.body, typed_arrays=True)) - measure_tags(say.body)
                     messages -= down
                     size -= down * body_size
         if size != self._bytes or messages != self._messages:

@@ -11,11 +11,12 @@ from tests.node.process.memory_broker import RunningHost, configs_of
 from tests.node.process.virtual_time import elapsed, in_virtual_time
 from vicinal.broker.transport import BrokerUnreachable
 from vicinal.node._arrays.references import load_arrays
-from vicinal.node._arrays.returned import attach_arrays, detach_arrays, to_json_with_references
+from vicinal.node._arrays.returned import attach_arrays, detach_arrays
 from vicinal.node._driver.status import decode_status
 from vicinal.node._driver.store import MemoryStore
 from vicinal.node._process.announcer import MAX_ANNOUNCEMENT_DELAY
 from vicinal.node._process.host import DEPARTURE_TIMEOUT, RECORDER_ACK_TIMEOUT, TELEMETRY_INTERVAL
+from vicinal.node._values.plain import to_plain
 from vicinal.node.protocol import Say
 from vicinal.node.protocol._measuring.long_estimate import LongEstimate
 from vicinal.node.protocol.errors import AgentError
@@ -260,12 +261,12 @@ async def test_a_variable_that_cannot_be_copied_is_reported_if_two_agents_share_
 
 def double_the_input(config):
     yield Say()
-    return to_json_with_references({"x": 2 * load_arrays(config.private)["x"]}, repr)
+    return to_plain({"x": 2 * load_arrays(config.private)["x"]})[0]
 
 
 @in_virtual_time
 async def test_arrays_travel_inside_the_configuration_and_the_result(tmp_path):
-    configs = configs_of(utility=attach_arrays(to_json_with_references({"x": np.array([1, -3])}, repr)))
+    configs = configs_of(utility=attach_arrays(to_plain({"x": np.array([1, -3])})[0]))
     running = RunningHost("abc", configs, double_the_input, arrays_in=str(tmp_path), released=True)
     assert await running.ends_within(1)
     result = json.loads(json.dumps(running.results()["a"]["result"]))

@@ -8,11 +8,12 @@ import pytest
 
 from tests.node.driver.scripted import CONFIG, ScriptedAgent
 from vicinal.broker import codec
-from vicinal.node._arrays.returned import attach_arrays, to_json_with_references
+from vicinal.node._arrays.returned import attach_arrays
 from vicinal.node._process import report_format
 from vicinal.node._process.agent_reports import add_send_log
 from vicinal.node._process.hosted_drivers import SingleAgent
 from vicinal.node._process.report_format import decode_report, encode_final_report, encode_report
+from vicinal.node._values.plain import to_plain
 from vicinal.node.protocol._measuring.send_log import unpack_costs
 
 USERS_RULES = {"mechanism": "protocol", "function": "module:function"}
@@ -96,7 +97,7 @@ def test_costs_are_left_out_only_if_they_would_make_the_report_too_long(agent, r
 def test_returned_arrays_count_with_their_size_before_encoding(agent, monkeypatch):
     monkeypatch.setattr(report_format, "MAX_ARRAY_REPORT_BYTES", 90_000)
     for size, kind in [(89_000, "result"), (90_000, "failed")]:
-        result = attach_arrays(to_json_with_references({"x": np.zeros(size, "u1")}, repr))
+        result = attach_arrays(to_plain({"x": np.zeros(size, "u1")})[0])
         report = agent.final_report("b") | {"result": result}
         payload = encode_final_report(report, USERS_RULES)
         assert decode_report(payload, "b", keep_arrays=True)[0] == kind

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from vicinal.node._arrays import references
-from vicinal.node._arrays.array_file import ArrayFileError
-from vicinal.node._arrays.returned import attach_arrays, detach_arrays, to_json_with_references
+from vicinal.node._arrays.returned import attach_arrays, detach_arrays
+from vicinal.node._values.plain import to_plain
 
 
 class Buffer:
@@ -31,15 +31,16 @@ def test_only_a_users_function_can_keep_arrays():
 
 def test_arrays_and_tensors_survive_at_any_depth_and_other_values_stay_data():
     plain = [{"array_file": 1}, {"array_file": "name", "more": 1}, {"base64": ""}]
-    value = {"deep": [(Tensor(), 3)], "plain": plain, "other": [Buffer(), memoryview(b""), np.float32(1)]}
-    data = detach_arrays(attach_arrays(to_json_with_references(value, lambda other: "converted")))
+    value = {"deep": [(Tensor(), 3)], "plain": plain, "other": [memoryview(b"a"), np.float32(1)]}
+    data = detach_arrays(attach_arrays(to_plain(value)[0]))
     assert len(references.list_files(data)) == 1
-    expected = {"deep": [[[1, -2], 3]], "plain": plain, "other": ["converted"] * 3}
+    expected = {"deep": [[[1, -2], 3]], "plain": plain, "other": ["61", 1.0]}
+    assert not references.is_array(Buffer())
     assert references.summarise_arrays(data, max_entries=2) == expected
     assert "(2,)" in references.summarise_arrays(data, max_entries=1)["deep"][0][0]
 
 
 @pytest.mark.parametrize("value", [np.array([1.0, np.nan]), {"array_file": "the user's own"}])
 def test_a_result_holds_neither_nan_nor_a_false_reference(value):
-    with pytest.raises(ArrayFileError):
-        to_json_with_references([value], repr)
+    with pytest.raises(ValueError, match=r"with NaN|marks a stored array"):
+        to_plain([value])

@@ -145,7 +145,7 @@ def test_a_tensor_becomes_an_array(shape):
 
 
 def test_a_returned_array_must_be_finite():
-    with pytest.raises(RunFailed, match=r"return value of echo.*NaN or infinity"):
+    with pytest.raises(RunFailed, match=r"return value: got an array with NaN.*from echo"):
         run(import_agents().echo, private={"a": 0, "b": np.array([np.nan])})
 
 
