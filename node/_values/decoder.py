@@ -22,7 +22,9 @@ def decode(encoded: Any, build: Build = rebuild) -> Any:
             return _decode_tagged(encoded, build)
         return tuple(_decode_each(encoded, build))
     if kind is dict:
-        return dict(zip(encoded, _decode_each(encoded.values(), build)))  # noqa: B905 (slow)
+        if are_scalars(map(type, values := encoded.values())):
+            return encoded.copy()
+        return dict(zip(encoded, _decode_each(values, build)))  # noqa: B905 (slow)
     return encoded.copy() if kind is ndarray else encoded
 
 

@@ -6,7 +6,7 @@ its large floats, and whether a receiver must copy it. Every message passes here
 
 from collections.abc import Collection
 from copy import deepcopy
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain
 from math import inf
 from typing import Any
@@ -60,6 +60,7 @@ class Encoder:
         self._door = door
         self.wire = wire
         self._max_entries = inf if wire is None else wire.size_limit  # each takes a byte or more
+        self._max_size = inf if wire is None else _LARGEST_MESSAGE
         self.size = self.tag_bytes = self.mutable_parts = self._entries = 0
         self.large_parts: list[Any] = []
         self.is_ordinary = True
@@ -128,7 +129,7 @@ class Encoder:
         """Encode the items of a container, and count its header."""
         count = len(items)
         self._entries += count
-        if self._entries > self._max_entries:
+        if self._entries > self._max_entries or self.size > self._max_size:
             raise self._refuse_size()
         if depth > _ORDINARY_DEPTH:
             self.is_ordinary = False
@@ -137,25 +138,24 @@ class Encoder:
             if self._take_numbers(items):
                 return tuple(items)
             size = measure_header(count)
-        encoded = []
-        for item in items:  # calling `_encode` for the usual items would double the time
+        encoded = [*items]
+        for k, item in enumerate(items):  # calling `_encode` for the usual items would double the time
             kind = type(item)
             if kind is float and -ORDINARY_LIMIT < item < ORDINARY_LIMIT:
                 size += FLOAT_BYTES
             elif kind is int and -32 <= item < 128:
                 size += 1
-            elif kind is str and len(item) < _SHORT_TEXT and item.isascii():
-                size += 1 + len(item)
+            elif kind is str and (length := len(item)) < _SHORT_TEXT and item.isascii():
+                size += 1 + length
             elif kind is ndarray and item.dtype is FLOAT64:
-                item = self._encode_array(item)
+                encoded[k] = self._encode_array(item)
             elif kind is int:
                 size += measure_integer(item)
             elif kind is float64 and -ORDINARY_LIMIT < (number := float(item)) < ORDINARY_LIMIT:
-                item = number
+                encoded[k] = number
                 size += FLOAT_BYTES
             else:
-                item = self._encode(item, depth + 1)
-            encoded.append(item)
+                encoded[k] = self._encode(item, depth + 1)
         self.size += size
         return tuple(encoded)
 
@@ -180,13 +180,15 @@ class Encoder:
         return True
 
     def _encode_dict(self, table: dict[Any, Any], depth: int) -> Any:
-        self.size -= measure_header(len(table))  # its keys and its values share one
         tag_bytes = self.tag_bytes
         values = self._encode_each(table.values(), depth)
         if _are_texts(map(type, table)):
+            measure = _measure_few_names if len(values) <= SHORT_ITEMS else _measure_names
+            self.size += measure(*table)
             self.mutable_parts += 1
-            return dict(zip(self._encode_each(table, depth), values))  # noqa: B905 (slow)
+            return dict(zip(table, values))  # noqa: B905 (slow)
         keys = self._encode_keys(table, depth)
+        self.size -= measure_header(len(keys))  # its keys and its values share one
         is_nested = self.tag_bytes > tag_bytes
         self._count_tag()
         return (KEYS_TAG, keys, values, is_nested)
@@ -225,7 +227,7 @@ class Encoder:
         self.mutable_parts += 1
         if self.wire is None:
             return array
-        if self.size + array.nbytes > _LARGEST_MESSAGE:
+        if self.size + array.nbytes > self._max_size:
             raise self._refuse_size()
         # The order of a sum follows the layout, so a transposed array would give other bits than on the wire.
         if array.dtype is FLOAT64 and array.ndim == 1:
@@ -241,8 +243,7 @@ class Encoder:
         return copy
 
     def _count_scalar(self, value: Any) -> None:
-        is_too_long = type(value) in (str, bytes) and self.size + len(value) > _LARGEST_MESSAGE
-        if is_too_long and self.wire is not None:
+        if type(value) in (str, bytes) and self.size + len(value) > self._max_size:
             raise self._refuse_size()
         self.size += len(codec.pack(value, typed_arrays=True))
 
@@ -260,6 +261,13 @@ class Encoder:
         return ValueError(
             f"{text}; split it{advise_raising(self.wire)}" if self.wire.is_for_user_code else text
         )
+
+
+def _measure_names(*names: str | bytes) -> int:
+    return len(codec.pack(names)) - measure_header(len(names))
+
+
+_measure_few_names = lru_cache(maxsize=256)(_measure_names)  # the instances of a run share a few names
 
 
 def advise_raising(wire: codec.WireFormat) -> str:

@@ -64,6 +64,19 @@ def _list_fields(cls: Any) -> tuple[str, ...]:
 
 
 @functools.lru_cache(1024)
+def _list_simple_fields(cls: Any) -> tuple[str, ...] | None:
+    """Return the fields of a dataclass that keeps them in ``__dict__`` and hides none, and otherwise None.
+
+    Most messages with a class have such a one, and need none of the care that the others get below.
+    """
+    if not is_dataclass(cls) or issubclass(cls, (Enum, tuple, BaseException)) or _list_exclusions(cls):
+        return None
+    names = _list_fields(cls)
+    has_setter = any(hasattr(inspect.getattr_static(cls, name, None), "__set__") for name in names)
+    return None if has_setter or not names or _is_model(cls) else names
+
+
+@functools.lru_cache(1024)
 def name_known_type(cls: Any) -> str | None:
     """Return the key of a class in ``KNOWN_TYPES``, or None. A subclass of a graph counts as a graph."""
     if hasattr(cls, "is_multigraph") and hasattr(cls, "adjacency"):
@@ -96,6 +109,10 @@ def take_apart(value: Any, door: Door = "store") -> Parts:
     """Return the parts of a value, or raise ``UnsupportedValue``."""
     cls: Any = type(value)
     if (name := find_name(cls)) is not None:
+        names = _list_simple_fields(cls)
+        if names is not None and tuple(attributes := read_instance_dict(value) or {}) == names:
+            prefer_class(cls, name)
+            return name, attributes
         if door in ("message", "result") and _is_model(cls) and cls not in DECLARED and has_own_dump(cls):
             advice = (
                 "its dump may hide something; to send the fields as they are, put @vicinal.message above it"
@@ -343,6 +360,10 @@ def _define_stand_in(name: str, field_names: str) -> Any:
 
 
 def _build_instance(cls: Any, content: Any, detail: Any = None) -> Any:
+    if detail is None and type(content) is dict and tuple(content) == _list_simple_fields(cls):
+        value = object.__new__(cls)
+        object.__setattr__(value, "__dict__", content.copy())
+        return value
     if issubclass(cls, Enum):
         return cls.__members__[detail[_MEMBER_KEY]] if type(detail) is dict else _find_member(cls, content)
     if issubclass(cls, tuple):
