@@ -403,7 +403,7 @@ def test_no_value_of_a_run_stays_alive():
             seen = {0: Token()}  # noqa: RUF012
 
             async def run(self, node):
-                Agent.seen[node.id] = len(Agent.seen)
+                Agent.seen[node.id] = node.state[0] = len(Agent.seen)
 
         simulate(Agent)
         return [weakref.ref(Agent), weakref.ref(Agent.seen[0])]
@@ -578,3 +578,32 @@ def test_a_lock_in_the_environment_breaks(monkeypatch):
 
     assert catch_failure(explore, agent).check == "one_holder"
     assert os.environ["VICINAL_TEST_HOLDER"] == ""
+
+
+def test_a_simulation_whose_agents_raise_is_repeated_with_shared_variables():
+    def build_agent(inside):
+        def require(condition):
+            if not condition:
+                raise RuntimeError("not alone")
+
+        async def agent(node):
+            require(not inside)
+            inside.add(node.id)
+
+        return agent
+
+    assert catch_failure(vicinal.Simulation(PATH, build_agent(set())).run).check == "RuntimeError"
+
+
+def test_a_peak_that_a_test_reads_after_a_search_counts_all_agents():
+    inside = peak = 0
+
+    async def agent(node):
+        nonlocal inside, peak
+        inside += 1
+        peak = max(peak, inside)
+        await asyncio.sleep(0.2)
+        inside -= 1
+
+    search(agent)
+    assert peak == 3

@@ -54,8 +54,8 @@ def _explain_failure(shared: str, warn: Callable[[str], None]) -> Iterator[None]
         yield
     except RunFailed:
         text = (
-            f"the agents read {shared} only to raise an exception, so in one process they share one copy, "
-            "through which a test can watch them all. If each is meant to have its own, use a local variable"
+            f"the agents read {shared} only for checks, so in one process they share one copy, through "
+            "which a test can watch them all. If each is meant to have its own, use a local variable"
         )
         warn(Notice("shared-state", text))
         raise

@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from types import CellType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._user_code.own_variables.uses import Use, list_uses, only_add, only_judge
+from vicinal.node._user_code.own_variables.observers import Influence
+from vicinal.node._user_code.own_variables.uses import Use, list_uses, only_add
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.variables import read_cell
 
@@ -33,6 +34,10 @@ class Place:
         key: the address of its holder, and its name or position in that.
         swap: assigns to it, and returns the previous value.
         may_be_assigned: whether code assigns to an attribute of this name, of whatever object.
+        is_note: whether code only adds to it, or reads it only to change it.
+        is_judge: whether code changes it, and reads it only to raise or to change another such variable or a
+            note, as a test of all agents does.
+        is_asserted: whether code changes it, and reads it only to raise.
     """
 
     key: tuple[int, str | int]
@@ -41,16 +46,14 @@ class Place:
     swap: Callable[[Any], Any]
     uses: list[Use] = field(default_factory=list)
     may_be_assigned: bool = False
+    is_note: bool = False
+    is_judge: bool = False
+    is_asserted: bool = False
 
     @property
     def is_written(self) -> bool:
         """Whether code visibly changes the variable or its value."""
         return any(use.writes for use in self.uses)
-
-    @property
-    def is_judge(self) -> bool:
-        """Whether code changes it, and reads it only to raise an exception, as a test of all agents does."""
-        return self.is_written and only_judge(self.uses) and any(use.is_asserted for use in self.uses)
 
     def has_name(self, name: str) -> bool:
         """Return whether this is the variable's label, perhaps without its module or class."""
@@ -96,6 +99,13 @@ class Places:
         self._add_environment()
         for place, use, function in self._mentions:
             place.uses += self._follow(use, function, _MAX_CALLS)
+        for place in self.by_key.values():
+            place.is_note = only_add(place.uses)
+            if place.is_written and not place.is_note:
+                influence = Influence(place, self.by_key.values())
+                place.is_note = influence.only_observes and influence.reached == {place}
+                place.is_judge = influence.only_observes and not place.is_note
+                place.is_asserted = influence.only_observes and influence.reached == {place, None}
 
     def _follow(self, use: Use, function: FunctionType, calls: int) -> list[Use]:
         """Return what happens to a value in the function or the attribute that gets it, if known."""

@@ -56,7 +56,7 @@ class Use(NamedTuple):
         owner: for an attribute, the name before the dot, or "" if there is none.
         tail: what follows, or "=" for an assignment.
         stores_literal: whether what it assigns is new, such as ``[]``, so that no other name leads to it.
-        is_asserted: whether it is in an ``assert``, or in the test of an ``if`` that raises an exception.
+        site: the code in which it stands, and its line and column.
         passed_to: if it is an argument, the name that is called, and its position or keyword.
         stored_as: if it is assigned to an attribute of ``self``, the name of that.
         alias: if it is assigned to a local variable, the name of that.
@@ -67,7 +67,7 @@ class Use(NamedTuple):
     owner: str = ""
     tail: str = "?"
     stores_literal: bool = False
-    is_asserted: bool = False
+    site: tuple[CodeType, tuple[int, int]] | None = None
     passed_to: tuple[str, int | str] | None = None
     stored_as: str | None = None
     alias: str | None = None
@@ -80,6 +80,11 @@ class Use(NamedTuple):
     def assigns(self) -> bool:
         """Whether it gives the variable another value, or deletes it."""
         return self.tail == "="
+
+    @property
+    def adds(self) -> bool:
+        """Whether it changes the variable or its value, and learns nothing from that."""
+        return self.assigns or bool(_NOTE.match(self.tail))
 
     @property
     def writes(self) -> bool:
@@ -113,12 +118,6 @@ def only_add(uses: Sequence[Use]) -> bool:
     return bool(uses) and not any(x != path and x.startswith(path) for x in changed for path in stored_in)
 
 
-def only_judge(uses: Sequence[Use]) -> bool:
-    """Return whether code reads a variable at most to raise an exception."""
-    others = [use for use in uses if not use.is_asserted]
-    return not others or only_add(others)
-
-
 @functools.lru_cache(maxsize=4096)
 def list_uses(function_code: CodeType) -> list[Use]:
     """Return the mentions of all variables and attributes, also those in inner functions.
@@ -140,7 +139,6 @@ def list_uses(function_code: CodeType) -> list[Use]:
 
 def _list_own_uses(code: CodeType) -> Iterator[Use]:
     instructions = _list_instructions(code)
-    asserting_lines = _list_asserting_lines(instructions)
     chains = defaultdict[object, list[int]](list)
     for k, instruction in enumerate(instructions):
         chains[_find_start(instruction) or k].append(k)
@@ -171,7 +169,7 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
                 owner if type(owner) is str else "",
                 tail,
                 stores_literal,
-                instruction.line_number in asserting_lines,
+                (code, start) if (start := _find_start(instruction)) else None,
                 _find_callee(instructions, chain[-1]) if is_passed_on else None,
                 _find_attribute_of_self(instructions, chain[-1]) if is_passed_on else None,
                 _find_alias(instructions, chain[-1]) if is_passed_on else None,
@@ -258,24 +256,6 @@ def _find_start(instruction: dis.Instruction) -> tuple[int, int] | None:
     if positions is None or positions.lineno is None or positions.col_offset is None:
         return None
     return positions.lineno, positions.col_offset
-
-
-def _list_asserting_lines(instructions: Sequence[dis.Instruction]) -> set[int]:
-    """Return the lines of each ``assert``, and of each ``if`` whose body begins by raising an exception."""
-    asserting: set[int] = set()
-    lines, branching, raising = set[int](), set[int](), set[int]()
-    for instruction in instructions:
-        if (positions := instruction.positions) is None or (line := positions.lineno) is None:
-            continue
-        lines.add(line)
-        if instruction.opname.startswith("POP_JUMP"):
-            branching.add(line)
-        elif instruction.opname == "RAISE_VARARGS" or instruction.argval == "fail":
-            raising.add(line)
-        elif AssertionError.__name__ in instruction.argrepr:
-            asserting.update(range(line, (positions.end_lineno or line) + 1))
-    following = dict(itertools.pairwise(sorted(lines)))
-    return asserting | {line for line in branching if line in raising or following.get(line) in raising}
 
 
 def _spell(instruction: dis.Instruction) -> str:

@@ -6,7 +6,7 @@ variable                                        treatment
 a constant, or a flat table that is only read   left alone
 only added to, as by ``log.append(x)``          stays the user's
 large and not visibly changed, or not copyable  shared, and compared at the end
-read only to raise an exception                 one copy for all, after ``share_judges``
+read only to judge the agents                   one copy for all, after ``share_judges``
 any other                                       copied for each start, and swapped in each step
 ==============================================  ==============================================
 """
@@ -38,7 +38,7 @@ from vicinal.node._user_code.own_variables.current import CURRENT, OwnVariables,
 from vicinal.node._user_code.own_variables.places import Place, Places
 from vicinal.node._user_code.own_variables.settled import SettledObjects
 from vicinal.node._user_code.own_variables.updates import Update
-from vicinal.node._user_code.own_variables.uses import ADDING_METHODS, only_add
+from vicinal.node._user_code.own_variables.uses import ADDING_METHODS
 from vicinal.node._user_code.shared_state.contents import is_opaque_iterator, list_parts
 from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, AgentCode
@@ -136,7 +136,7 @@ class Variables:
         self._settled = SettledObjects(places, self.code.is_users_class, self._kept)
         for place in self.places.values():
             self._keep_settled(place.label, place.read())
-        read = {id(place.read()) for place in self.places.values() if not only_add(place.uses)}
+        read = {id(place.read()) for place in self.places.values() if not place.is_note}
         overlapping = _find_overlapping_arrays(place.read() for place in self.places.values())
         for place in self.places.values():
             if not place.may_be_assigned and is_only_looked_at(place.read(), place.uses, self._kept):
@@ -169,7 +169,7 @@ class Variables:
         value = place.read()
         if type(value) is BuiltinFunctionType:  # such as `report = events.append`
             return value.__name__ in ADDING_METHODS and id(value.__self__) not in read
-        if not only_add(place.uses):
+        if not place.is_note:
             return False
         return all(
             (id(part) not in read and (_is_notebook(part) or part is not value)) or is_constant(part, ())
@@ -316,7 +316,7 @@ class Variables:
             CURRENT.reset(token)
 
     def share_judges(self) -> list[Place]:
-        """Give all agents one copy of the variables that they read only to raise, and return those."""
+        """Give all agents one copy of the variables that only judge them, and return those."""
         judges = [place for place in self.own if place.is_judge]
         self._common = dict(zip(judges, self.copy_for_all(judges).slots, strict=True)) if judges else {}
         return judges

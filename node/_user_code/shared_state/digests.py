@@ -10,7 +10,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
-from types import CodeType, FunctionType, MappingProxyType, ModuleType
+from types import CodeType, FunctionType, MappingProxyType, ModuleType, SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -25,7 +25,14 @@ MAX_ARRAY_ENTRIES = 1_000_000
 
 _LONG_TEXT = 1000  # characters or bytes; a plain choice
 _SCALARS = frozenset((type(None), bool, int, float, complex, str, bytes))
-_PACKAGES_WITHOUT_CACHES = ("builtins", "functools", "itertools", "numpy", "random", "types")
+_PACKAGES_WITHOUT_CACHES = (
+    "builtins",
+    "functools",
+    "itertools",
+    "numpy",
+    "random",
+    SimpleNamespace.__module__,
+)
 
 
 def digest_value(value: object, is_users: Callable[[type], bool], *, opens_libraries: bool = True) -> str:

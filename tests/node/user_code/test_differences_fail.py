@@ -66,8 +66,8 @@ def test_variable_that_cannot_be_copied_fails_each_run_unless_it_is_ignored(mode
     informed = [(k for k in ())]
 
     def flood(config):
-        informed.append(len(informed))
-        yield vicinal.Say(0)
+        informed.append(config.agent)
+        yield vicinal.Say(len(informed))
 
     for _ in range(2):
         assert "the agents changed informed" in vicinal.run(EDGE, flood, **{mode: True}).verdict

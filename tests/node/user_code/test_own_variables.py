@@ -93,6 +93,9 @@ def run_alone(module, agent):
         ("X = [set(range(99))]\nfor k in X[0] - {7, 8, 33, 64}: X[0].remove(k)", "pass", "list(X[0])"),
         ("X = None", "global X; X = X or random.Random(i)", "X.random()"),
         ("X = None", "global X; X = random.Random(0)", "X.random()"),
+        ("X = []", "X.append(i); n = len(X); assert n", "n"),
+        ("X, Y = [], []", "X.append(i)\n    if len(X) > 1: Y.append(i)", "Y"),
+        ("X = []", "X.append(i); mine = {}; mine[0] = len(X)", "mine"),
         ("X = np.zeros(100_000)", "X[i] = 1", "X.sum()"),
         ("import networkx\nX = networkx.path_graph(3)", "X.add_edge(0, 9 + i)", "X.degree[0]"),
         (
@@ -177,6 +180,8 @@ X = [Recorder() for _ in range(1200)]
         ("X = {}", "mine = X.setdefault(0, []); mine.append(i)", "X[0]"),
         ("X = {0: []}\ndef note(log, x): log.append(x)", "note(X[0], i)", "X[0]"),
         ("X = []", "if X is not None: X.append(i)", "X"),
+        ("X = []", "X.append(len(X) + 1)", "X"),
+        ("X, SEEN = [], {0}", "if len(SEEN) == i: X.append(i)\n    SEEN.add(i)", "X"),
         (RECORDERS, "X[-1].record(i)", "X[-1].show()"),
     ],
 )
@@ -189,7 +194,7 @@ def test_a_spy_stays_the_callers_under_another_name(write_module, top, write, re
 @pytest.mark.parametrize("mode", MODES[:2])
 def test_an_assert_sees_all_agents_of_its_own_run(write_module, mode, caplog):
     with pytest.raises(vicinal.RunFailed, match="AssertionError"):
-        run(write_module("X = set()", "assert not X\n    X.add(i)").protocol, **mode)
+        run(write_module("X = set()", "X.add(i); others = X - {i}\n    assert not others").protocol, **mode)
     assert "they share one copy" in caplog.text
     module = write_module("X = set()", "assert i not in X\n    X.add(i)")
     assert all(run(module.protocol, **mode).passed for _ in range(2))
@@ -218,6 +223,11 @@ def test_processes_get_a_large_value_that_the_program_has_changed(write_module):
     assert (set(result.values.values()), result.passed) == ({"5.0"}, True)
 
 
+def test_a_spy_gets_each_agents_own_value(write_module):
+    module = write_module("COUNT, X = 0, []", "global COUNT; COUNT += i; X.append(COUNT)")
+    assert (run(module.protocol, lockstep=True).passed, module.X) == (True, [1, 2, 3])
+
+
 def test_large_constants_are_neither_copied_nor_computed_again(write_module):
     top = "LOADS = []\nMEMO = {}\n"
     top += "@functools.cache\ndef load():\n  LOADS.append(1)\n  return [[k] for k in range(30_000)]"
@@ -239,9 +249,9 @@ def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, 
     [
         ("class V:\n  n = 0", "setattr(V, 'n', V.n + i)", "V.n"),
         ("X = [[k] for k in range(30_000)]", "heapq.heappush(X[5], i)", ".X"),
-        ("X = [(k for k in [])]", "X.append(len(X))", ".X"),
+        ("X = [(k for k in [])]", "X.append(1); print(X)", ".X"),
         ("X = np.zeros(9)\nY = X[:3]", "X[i] = Y[0] + 1", ".X"),
-        ("import threading\nX = [0]", "X[0] += X[0]; threading.Thread(target=int).start()", "threads"),
+        ("import threading\nX = [0]", "X[0] += 1; print(X); threading.Thread(target=int).start()", "threads"),
     ],
 )
 def test_what_the_copies_cannot_follow_fails_the_run(write_module, top, write, named):

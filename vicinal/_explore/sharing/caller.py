@@ -13,6 +13,7 @@ from vicinal.node._user_code.shared_state.contents import list_parts
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.shared_state.variables import AgentCode
 
 _CELL_ACCESSES = ("LOAD_DEREF", "STORE_DEREF")
 _GLOBAL_ACCESSES = ("LOAD_GLOBAL", "LOAD_NAME")
@@ -31,13 +32,10 @@ class Caller:
             names = {name for offset, name in _list_accesses(frame.f_code) if offset > frame.f_lasti}
             self._used_later += [(name, values[name]) for name in names & values.keys()]
 
-    def select_local(self, places: list[Place], is_users: Callable[[type], bool]) -> list[Place]:
-        """Return the variables that are local ones of the caller, or whose value one of those holds."""
-        return _select(places, self._locals, is_users)
-
-    def select_used_later(self, places: list[Place], is_users: Callable[[type], bool]) -> list[Place]:
-        """Return the variables that the caller's code reaches after the call that is in progress."""
-        return _select(places, self._used_later, is_users)
+    def select(self, places: list[Place], code: AgentCode) -> list[Place]:
+        """Return the variables that the caller goes on to use, and its local ones that agents change."""
+        local = _select([x for x in places if x.is_written], self._locals, code.is_users_class)
+        return [*local, *_select(places, self._used_later, code.is_users_class)]
 
 
 def _select(

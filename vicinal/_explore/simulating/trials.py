@@ -34,7 +34,7 @@ def find_failing_trial[R: SeededRun](setup: Setup, number: int, play: Callable[[
 
 
 class RunRepeater:
-    """Gives a single run that has conditions the trials that a run of a search gets.
+    """Gives a single run with conditions, or a test whose agents raise, the trials of a search's run.
 
     Attributes:
         steps: what the caller has done to the run so far.
@@ -49,7 +49,8 @@ class RunRepeater:
     @cached_property
     def _repeated(self) -> Setup | None:
         setup = self._setup
-        if not ((setup.always or setup.eventually) and setup.sharing.may_repeat):
+        is_judged = setup.always or setup.eventually or (setup.is_whole_test and setup.sharing.can_raise)
+        if not (is_judged and setup.sharing.may_repeat):
             return None
         repeated = with_sharing(replace(setup, warn=lambda text: None), setup.sharing.declared, "trial")
         repeated.sharing.list_shared()  # which takes the values before the run changes any
