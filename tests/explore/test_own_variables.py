@@ -530,6 +530,20 @@ def test_repetitions_do_no_harm_to_a_test_that_steps_a_plant(with_mock, capsys):
     assert (report.call_count if with_mock else capsys.readouterr().out.count("4")) == 3
 
 
+def test_repetitions_leave_the_notes_of_a_condition_alone():
+    def count_checks(**options):
+        times = []
+
+        def note(net):
+            times.append(net.now)
+            return len(net.states) < 4
+
+        simulate(build_counting_agent([]), note, **options)
+        return len(times)
+
+    assert count_checks() == count_checks(variables={"holders": "own"}) > 0
+
+
 def test_a_simulation_shares_what_its_test_reads_however_agents_fill_it():
     heap, rows, bonus = [], {0: [], 1: []}, collections.defaultdict(int)
 

@@ -22,6 +22,23 @@ _MAX_OBJECTS = 100  # whose attributes count as variables; further ones are copi
 _MAX_CALLS = 3  # through which an argument is followed; a plain choice
 _ANY_USE = Use("attribute", "")
 NEUTRAL_BASES = ("object", "ABC", "Generic", "Protocol")
+# Code that is handed to one of these runs between an agent's steps, except in a simulation.
+_BETWEEN_STEPS = frozenset(
+    [
+        "Thread",
+        "Timer",
+        "submit",
+        "to_thread",
+        "run_in_executor",
+        "call_soon",
+        "call_later",
+        "call_at",
+        "add_done_callback",
+        "create_connection",
+        "create_server",
+        "create_datagram_endpoint",
+    ]
+)
 
 type Access = tuple[Callable[[], Any], Callable[[Any], Any]]
 
@@ -68,6 +85,7 @@ class Places:
         objects: by address, the user's objects and the partials. They keep their identity.
         uses: all mentions of names in the code.
         attributes: the mentions of attributes, by name.
+        has_callbacks: whether the code may hand a function to a thread or to the event loop.
     """
 
     def __init__(self, code: AgentCode, entry_points: Iterable[object]) -> None:
@@ -96,7 +114,9 @@ class Places:
             if any(map(self._is_recorder, list_parts(value, code.is_users_class))):
                 for part in filter(self._is_recorder, list_parts(value, code.is_users_class, sys.maxsize)):
                     self._open(part)
-        self._add_environment()
+        self.has_callbacks = any(use.name in _BETWEEN_STEPS for use in self.uses)
+        if not self.has_callbacks:  # which would miss their agent's copy
+            self._add_environment()
         for place, use, function in self._mentions:
             place.uses += self._follow(use, function, _MAX_CALLS)
         for place in self.by_key.values():

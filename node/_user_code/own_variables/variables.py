@@ -49,23 +49,6 @@ _MAX_BYTES = 2**16
 _MAX_BYTES_FOR_ALL = 2**22
 _MAX_MAPPED_FOR_ALL = 2**28
 _NOTEBOOKS = (list, dict, set, deque, defaultdict, Counter, OrderedDict, SimpleNamespace, np.ndarray)
-# Code that is handed to one of these runs between an agent's steps, except in a simulation.
-_BETWEEN_STEPS = frozenset(
-    [
-        "Thread",
-        "Timer",
-        "submit",
-        "to_thread",
-        "run_in_executor",
-        "call_soon",
-        "call_later",
-        "call_at",
-        "add_done_callback",
-        "create_connection",
-        "create_server",
-        "create_datagram_endpoint",
-    ]
-)
 
 # Runs in several threads may reach the same variables, and then take turns.
 _locks = weakref.WeakValueDictionary[object, Any]()
@@ -120,7 +103,7 @@ class Variables:
         self._may_seed = any(use.name == "seed" and use.tail.startswith("(") for use in places.uses)
         makes_generators = any(use.name in generators.CONSTRUCTORS for use in places.uses)
         self._lazy = list(filter(_is_filled_lazily, self.own)) if makes_generators else []
-        self._runs_between_steps = not is_simulated and any(x.name in _BETWEEN_STEPS for x in places.uses)
+        self._runs_between_steps = not is_simulated and places.has_callbacks
 
     # Sorting
 

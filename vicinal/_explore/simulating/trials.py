@@ -11,6 +11,7 @@ from vicinal._explore.errors import Failure, is_verdict
 from vicinal._explore.setup import notice_once, with_sharing
 from vicinal._explore.sharing.variables import NOTICE_NAME
 from vicinal._explore.simulating.seeded_run import SeededRun
+from vicinal.node._user_code.own_variables.variables import Variables
 from vicinal.node._user_code.script_objects import function_name
 
 if TYPE_CHECKING:
@@ -40,6 +41,8 @@ class RunRepeater:
         steps: what the caller has done to the run so far.
     """
 
+    _of_conditions: Variables  # a repetition gets copies of these too, since conditions may keep notes
+
     def __init__(self, setup: Setup, seed: int, faults: FaultsSection) -> None:
         self.steps: list[Callable[[SeededRun], object]] = []
         self._setup = setup
@@ -54,6 +57,8 @@ class RunRepeater:
             return None
         repeated = with_sharing(replace(setup, warn=lambda text: None), setup.sharing.declared, "trial")
         repeated.sharing.list_shared()  # which takes the values before the run changes any
+        conditions = (getattr(x, "__wrapped__", x) for x in (*setup.always, *setup.eventually))
+        self._of_conditions = Variables((), list(conditions), agents=1, also_copied=lambda note: True)
         return repeated
 
     def add(self, step: Callable[[SeededRun], object]) -> None:
@@ -73,6 +78,7 @@ class RunRepeater:
     def _play(self, setup: Setup) -> SeededRun:
         world = SeededRun(setup, self._seed, self._faults)
         with (
+            self._of_conditions.copy_for_all(self._of_conditions.own).swapped_in(),
             contextlib.redirect_stdout(io.StringIO()),
             contextlib.closing(world),
             contextlib.suppress(Failure),
