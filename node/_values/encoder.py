@@ -76,8 +76,14 @@ class Encoder:
         if not self.is_ordinary:
             self.large_parts = []
             self.is_ordinary = True
+        kind = type(value)
+        if kind is float and -ORDINARY_LIMIT < value < ORDINARY_LIMIT:
+            self.size = FLOAT_BYTES
+            return value
         try:
-            if type(value) is tuple and not (value and type(value[0]) is str and value[0] in TAGS):
+            if kind is ndarray and value.dtype is FLOAT64:
+                return self._encode_array(value)
+            if kind is tuple and not (value and type(value[0]) is str and value[0] in TAGS):
                 return self._encode_each(value, 0)
             return self._encode(value, 0)
         except UnsupportedValue as error:
@@ -112,7 +118,10 @@ class Encoder:
         if kind is bool or value is None:
             self.size += 1
             return value
-        if kind is int or kind is str or kind is bytes:
+        if kind is int:
+            self.size += measure_integer(value)
+            return value
+        if kind is str or kind is bytes:
             self._count_scalar(value)
             return value
         if kind is set or kind is frozenset:
