@@ -6,6 +6,7 @@ import datetime
 import json
 import shutil
 import signal
+import ssl
 import time
 from pathlib import Path
 
@@ -32,6 +33,8 @@ from vicinal._results.record.measurements.parquet import read_record
 from vicinal._results.record.run_files.machines import summarise_machines
 from vicinal._results.record.run_files.timeline import find_record_clock
 from vicinal.broker.embedded import find_server
+from vicinal.broker.tls import explain_tls_error
+from vicinal.broker.transport import Address
 from vicinal.interface._run_data.record import Record
 
 RELEASED = Path(__file__).parents[1] / "released/fc5f69a4/machines"
@@ -166,7 +169,9 @@ def test_certificates_are_valid_from_1970_and_a_wrong_date_is_not_blamed_on_copy
     for name in ("agent-a/secrets/ca.pem", "broker/secrets/broker.pem"):
         certificate = x509.load_pem_x509_certificate((out / name).read_bytes())
         assert certificate.not_valid_before_utc == datetime.datetime.fromtimestamp(0, datetime.UTC)
-    assert "copy" not in explain_refusal(Exception("the certificate cannot be used today"))
+    expired = ssl.SSLCertVerificationError()
+    expired.verify_code, expired.verify_message = 10, "certificate has expired"
+    assert "copy" not in explain_refusal(explain_tls_error(expired, Address("broker", 8883)))
 
 
 def test_each_folder_is_listed_with_its_agents_name(deploy, scenario):

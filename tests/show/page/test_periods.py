@@ -53,7 +53,7 @@ def test_a_period_is_as_wide_as_it_is_long(tmp_path, eyes):
 def test_agents_that_prove_infeasibility_have_converged(tmp_path, eyes):
     show(eyes, tmp_path, "convex-street-3", overrides={"environment.limits.transformer.upper": 5})
     text = eyes.page.inner_text("body")
-    assert "infeasible" in text
+    assert "The problem is infeasible" in text
     assert "done 3" in text
     assert "stopped, not converged" not in text
 
