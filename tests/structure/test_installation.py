@@ -2,6 +2,8 @@
 
 import importlib.metadata
 import re
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -75,3 +77,11 @@ def test_no_module_imports_gmqtt():
     sources = [file for folder in folders for file in (ROOT / folder).rglob("*.py")]
     imports = re.compile(r"(import|from) gmqtt\b|import_module\(.gmqtt")
     assert [file for file in sources if imports.search(file.read_text(encoding="utf-8"))] == []
+
+
+def test_a_checkout_on_the_path_does_not_hide_a_users_tests(tmp_path):
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests/conftest.py").write_text("print('mine')")
+    code = f"import sys; sys.path.append({str(ROOT)!r}); import tests.conftest"
+    done = subprocess.run([sys.executable, "-S", "-c", code], cwd=tmp_path, capture_output=True, text=True)
+    assert done.stdout == "mine\n", done.stderr
