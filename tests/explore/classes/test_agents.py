@@ -15,6 +15,7 @@ import vicinal
 from tests.explore.classes.samples import PAIR, Bid, Box, Entry, Role, Vote
 from vicinal import Failure, Simulation, explore
 from vicinal.broker import codec
+from vicinal.node._async.parcels import ArrivedParcel
 from vicinal.node._user_code.classes import OBJECT_TAG
 
 UNKNOWN = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})  # as a program with other classes would send it
@@ -26,7 +27,7 @@ def list_notices(caplog, name):
 
 def send_packed(node, body):
     port = node._port
-    port._transmit(None, codec.encode(port._prefix, 0, 0, "async", body))
+    port._transmit(None, ArrivedParcel(codec.encode(port._prefix, 0, 0, "async", body)))
 
 
 def prepare_sending(*bodies, parse=None):
