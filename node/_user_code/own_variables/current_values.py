@@ -94,9 +94,9 @@ def _list_function_state(function: FunctionType) -> Iterator[tuple[tuple[str | i
             yield ("__closure__", k, "cell_contents"), value
 
 
-def list_number_settings() -> list[functools.partial[object]]:
+def list_number_settings() -> list[functools.partial[Any]]:
     """Return calls that repeat what the program has set in ``decimal`` and with ``np.seterr``."""
-    settings: list[functools.partial[object]] = []
+    settings: list[functools.partial[Any]] = []
     if np.geterr() != _DEFAULT_ERROR_MODES and np.geterrcall() is None:
         settings.append(functools.partial(np.seterr, **np.geterr()))
     if decimal := sys.modules.get("decimal"):
