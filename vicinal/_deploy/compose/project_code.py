@@ -100,12 +100,8 @@ def _write_code(
     writer = ModuleWriter(objects.values(), secrets)
     renamed = _rename_script_paths(sections, module, writer)
     foreign = FOREIGN if loaded._runs_function else []
-    homes = _list_modules_of_inputs(loaded, sections)
-    for name in homes:
-        writer.add(sys.modules[name], name)
-    settings = list_number_settings() if loaded._runs_function or writer.values else []
-    writer.add_calls(settings)
-    if foreign or homes or settings or any(path.startswith(SCRIPT_PREFIX) for path in classes):
+    has_preparations = _write_preparations(loaded, sections, writer)
+    if foreign or has_preparations or any(path.startswith(SCRIPT_PREFIX) for path in classes):
         _import_agent_through(module, renamed["mechanism"], writer)
     imported = {path: value for path, value in objects.items() if not path.startswith(SCRIPT_PREFIX)}
     # The second pass is for the values that the program has changed in its modules.
@@ -138,6 +134,18 @@ def _write_code(
         list(dict.fromkeys(notices)),
     )
     return project, bundle
+
+
+def _write_preparations(loaded: LoadedScenario, sections: dict[str, Any], writer: ModuleWriter) -> bool:
+    """Write what must run before any agent: the imports of the inputs' classes, and the program's settings
+    for numbers. Return whether there is any of that.
+    """
+    homes = _list_modules_of_inputs(loaded, sections)
+    for name in homes:
+        writer.add(sys.modules[name], name)
+    settings = list_number_settings() if loaded._runs_function or writer.values else []
+    writer.add_calls(settings)
+    return bool(homes or settings)
 
 
 def _check_surroundings(reached: AgentCode, bundle: UserCodeBundle) -> list[str]:
