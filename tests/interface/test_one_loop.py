@@ -278,3 +278,13 @@ def test_a_slow_step_and_ctrl_c_name_an_agent_whose_generator_has_no_config(capl
         vicinal.run([((0, 0), (0, 1))], start, lockstep=True, overrides={"synchrony.step_timeout": 0.05})
     assert "a step of agent (0, 1) in wait" in caplog.text
     assert "interrupted agent (0, 1) in wait" in caplog.text
+
+
+@pytest.mark.filterwarnings("error")
+def test_recording_both_infinities_makes_numpy_warn_of_nothing():
+    def narrow_down(config):
+        for bounds in np.array([[-np.inf, np.inf], [1.0, 2.0]]):
+            yield Say(record={"low": bounds[0], "high": bounds[1]})
+
+    record = vicinal.run([(0, 1)], narrow_down, lockstep=True, out=False).to_frame(of="record")
+    assert set(zip(record["name"], record["value"], strict=True)) == {("low", 1.0), ("high", 2.0)}
