@@ -14,8 +14,6 @@ from vicinal.topologies._graphs.graph_attributes import collect_attributes, list
 if TYPE_CHECKING:
     from vicinal.interface._built_graph import BuiltGraph
 
-    pass
-
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
 
 
