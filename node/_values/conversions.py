@@ -32,7 +32,7 @@ _BASES: dict[type, Any] = {
     Sequence: list,
 }
 _EXPECTED = (
-    "expected numbers, text, dates, containers, arrays, frames, graphs, or your own dataclass, enum, "
+    "numbers, text, dates, containers, arrays, frames, graphs, or your own dataclass, enum, "
     "NamedTuple or pydantic model"
 )
 
@@ -45,7 +45,7 @@ def convert(value: Any, *, is_result: bool) -> Any:
     """
     cls: Any = type(value)
     if isinstance(value, type):
-        raise UnsupportedValue(value, f"expected an instance, {value.__name__}(...), and not the class")
+        raise UnsupportedValue(value, expected=f"an instance, {value.__name__}(...), and not the class")
     if isinstance(value, np.generic):
         if type(item := value.item()) is cls:
             raise UnsupportedValue(value, "its precision differs between machines; convert it to a float")
@@ -70,7 +70,7 @@ def convert(value: Any, *, is_result: bool) -> Any:
     if (to_list := getattr(value, "tolist", None) or getattr(value, "to_list", None)) is not None:
         report_conversion(cls, "a list", "convert it to a list or a NumPy array yourself")
         return to_list()
-    raise UnsupportedValue(value, _advise_on_value(value))
+    raise UnsupportedValue(value, _advise_on_value(value), expected=_EXPECTED)
 
 
 def _convert_instance(value: Any, *, is_result: bool) -> Any:
@@ -88,7 +88,7 @@ def dump_model(model: Any, advice: str) -> Any:
     try:
         plain = model.model_dump(mode="json")
     except ValueError as error:
-        raise UnsupportedValue(model, f"{error}; {_EXPECTED}") from None
+        raise UnsupportedValue(model, f"{error}; expected {_EXPECTED}") from None
     report_conversion(type(model), "a dict", advice)
     return plain
 
@@ -123,4 +123,4 @@ def _advise_on_value(value: Any) -> str:
         return "code does not travel; use its name or its parameters, and let the agent call it"
     if is_own_class(type(value)):
         return f"to keep it, make {type(value).__name__} a dataclass"
-    return _EXPECTED
+    return ""

@@ -153,7 +153,7 @@ def locate_refusal(error: UnsupportedValue, value: object) -> UnsupportedValue:
     seen = set()
     for place, part in pending:
         if part is error.part:
-            return UnsupportedValue(part, error.advice, place)
+            return UnsupportedValue(part, error.advice, place, expected=error.expected)
         if id(part) not in seen:
             seen.add(id(part))
             pending += ((place + step, item) for step, item in _list_places(part))

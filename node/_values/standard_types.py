@@ -26,13 +26,17 @@ class UnsupportedValue(TypeError):
 
     Attributes:
         part: that value, which may lie within a larger one.
+        got: its type and place, in words.
+        advice: what to do. If there is none, ``expected`` says what would be accepted.
     """
 
-    def __init__(self, part: object, advice: str, place: str = "") -> None:
+    def __init__(self, part: object, advice: str = "", place: str = "", *, expected: str = "") -> None:
         where = f" at {place}" if place else ""
-        super().__init__(f"got a value of type {type(part).__name__}{where}; {advice}")
+        self.got = f"got a value of type {type(part).__name__}{where}"
+        super().__init__(f"{self.got}; {advice}" if advice else f"{self.got}; expected {expected}")
         self.part = part
         self.advice = advice
+        self.expected = expected
 
 
 class KnownType(NamedTuple):
@@ -89,7 +93,7 @@ def to_standard_zone(zone: Any) -> Any:
         return timezone(offset)
     key = getattr(zone, "zone", None) or str(getattr(zone, "_filename", "")).partition("zoneinfo/")[2]
     if not key:
-        raise UnsupportedValue(zone, 'expected a zone with a name, such as ZoneInfo("Europe/Berlin")')
+        raise UnsupportedValue(zone, expected='a zone with a name, such as ZoneInfo("Europe/Berlin")')
     return _build_zone(key)
 
 

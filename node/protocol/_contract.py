@@ -30,6 +30,19 @@ def format_round(agent: str, round_: int, kind: str = "") -> str:
     return f"agent {agent}, round {round_} ({kind})" if kind else f"agent {agent}, round {round_}"
 
 
+class RefusalNote(str):
+    """The note on an error for a message that cannot be sent."""
+
+    sender: str
+
+
+def note_refused_message(error: Exception, sender: str, round_: int, kind: str) -> None:
+    """Add the place in the run to an error for a message that cannot be sent."""
+    note = RefusalNote(format_round(sender, round_, kind))
+    note.sender = sender
+    error.add_note(note)
+
+
 def start_protocol(function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
     """Call a user's protocol function, and return its generator.
 

@@ -10,7 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.node.protocol._contract import format_round
+from vicinal.node.protocol._contract import note_refused_message
 from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
@@ -122,6 +122,6 @@ def _check_encodable(round_: int, messages: BlockMessages) -> None:
             for direct in say.to.values() or [None]:  # each receiver gets a message of its own
                 codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, direct)
         except (TypeError, ValueError) as error:
-            error.add_note(format_round(i, round_, say.kind))
+            note_refused_message(error, i, round_, say.kind)
             messages._locate_refusal(error)
             raise

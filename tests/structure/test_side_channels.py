@@ -24,13 +24,9 @@ MAY_READ_WORDS = {
     "vicinal/_results/record/run_files/stored_notices.py": "earlier versions have stored only the text",
     "vicinal/mechanisms/convex/mechanism.py": "version 0.20 has stored only the text",
     "vicinal/runner/_async_runs/broken_condition.py": "a run stores a condition's flaw as text",
-    "node/_user_code/own_variables/places.py": "it is the name of an owner",
-    "node/_user_code/own_variables/settled.py": "it is the name of an owner",
     "vicinal/mechanisms/testing/report.py": "it is the name of a check",
     "vicinal/_show/result_table.py": "it is the heading of a column",
     "topologies/_graphs/agent_names.py": "it edits the sentence",
-    "topologies/_loading/function_inputs.py": "it edits the sentence",
-    "topologies/_loading/validation_errors.py": "it edits the sentence",
 }
 _PROSE = re.compile(r"[a-z]{2}:? | [a-z(]{2}")
 
@@ -102,6 +98,7 @@ def test_only_the_users_own_attributes_are_in_a_graph():
 def test_no_code_decides_by_the_wording_of_a_message():
     found = find_decisions_by_wording(parse_source())
     assert {file: x for file, x in found.items() if file not in MAY_READ_WORDS} == {}
+    assert MAY_READ_WORDS.keys() - found.keys() == set(), "these files need no exemption"
 
 
 @pytest.mark.parametrize(

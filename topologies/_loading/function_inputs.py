@@ -55,7 +55,4 @@ def _require_storable(value: object, key: str) -> None:
     refusal = find_refusal(value)
     if refusal is None:
         raise invalid(key, f"got a value of type {type(value).__name__}", "a table")
-    got, _, _ = str(refusal).partition(f"; {refusal.advice}")
-    is_expectation = refusal.advice.startswith("expected ")
-    expected = refusal.advice.removeprefix("expected ") if is_expectation else f"data; {refusal.advice}"
-    raise invalid(key, got, expected)
+    raise invalid(key, refusal.got, f"data; {refusal.advice}" if refusal.advice else refusal.expected)

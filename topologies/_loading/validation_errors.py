@@ -102,13 +102,6 @@ def _list_missing_environment_kind(data: Mapping[str, Any]) -> list[Problem]:
 def _translate_error(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
     keys, model = error_key_path(item["loc"], data)
     keys, got, expected = _describe_error(item, _drop_alternative(keys), model)
-    if keys == ("mechanism", "primitive") and item["type"] == "literal_error":
-        expected += suggest_primitive(str(item["input"]))
-    if keys == ("broker", "client") and item["input"] == STORED_DEFAULT_CLIENT:
-        expected += " (did you mean builtin?)"  # and not aiomqtt, which is closer in spelling but slower
-    if isinstance(item["input"], str) and "did you mean" not in expected:
-        # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
-        expected += did_you_mean(item["input"], _QUOTED.findall(expected))
     problem = Problem(format_key_path(keys), got, expected)
     if item["type"] == "extra_forbidden":
         return replace(problem, _case="unknown-key")
@@ -152,7 +145,20 @@ def _describe_error(item: ErrorDetails, keys: Keys, model: type[BaseModel] | Non
         got = "got a string that is not a broker URL"  # omit the value, which may contain a password
         if isinstance(value, str) and has_unencoded_login(value):
             expected = f"mqtt://USER:PASSWORD@HOST or mqtts://...; {PERCENT_ENCODING_ADVICE}"
-    return keys, got, expected
+    return keys, got, expected + _suggest_value(item, keys, expected)
+
+
+def _suggest_value(item: ErrorDetails, keys: Keys, description: str) -> str:
+    """Return `` (did you mean ...?)`` for a text that a key with this description does not take, or ""."""
+    value = item["input"]
+    if not isinstance(value, str):
+        return ""
+    if keys == ("broker", "client") and value == STORED_DEFAULT_CLIENT:
+        return " (did you mean builtin?)"  # and not aiomqtt, which is closer in spelling but slower
+    is_primitive = keys == ("mechanism", "primitive") and item["type"] == "literal_error"
+    synonym = suggest_primitive(value) if is_primitive else ""
+    # A field's description lists its allowed values in quotes.
+    return synonym or did_you_mean(value, _QUOTED.findall(description))
 
 
 def _describe_known_keys(keys: Keys, model: type[BaseModel] | None) -> str:

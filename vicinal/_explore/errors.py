@@ -139,6 +139,8 @@ def _replace_advice(text: str, advice: str) -> str:
 class Nondeterministic(AssertionError, VicinalError):
     """An agent's behaviour does not follow from the seed, so its runs cannot be replayed."""
 
+    _unconfirmed_reason: str | None = None  # that of a failure which the message reports
+
 
 class MissingExtra(ImportError, UserError):
     """The simulation needs a package that is not installed. That is no verdict on the agents."""

@@ -4,7 +4,7 @@ import functools
 import os
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass, field
 from types import CellType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any
@@ -157,8 +157,8 @@ class Places:
         if not self._is_plain(value):
             return []
         self.objects[id(value)] = value
-        owners = {f"self of {base.__qualname__}" for base in type(value).__mro__}
-        self._add_attributes(value, type(value).__name__, owners)
+        classes = {base.__qualname__ for base in type(value).__mro__}
+        self._add_attributes(value, type(value).__name__, set(), classes)
         attributes: dict[str, object] = vars(value)
         return attributes.values()
 
@@ -209,7 +209,7 @@ class Places:
         if use.assigns and use.owner == "self":
             if code.co_name in ("__init__", "__post_init__"):
                 return
-            use = use._replace(owner=f"self of {code.co_qualname.rpartition('.')[0]}")
+            use = use._replace(self_class=code.co_qualname.rpartition(".")[0])
         self.attributes[use.name].append(use)
 
     def _add_defaults(self, function: FunctionType) -> None:
@@ -245,7 +245,9 @@ class Places:
         uses = _list_parameter_uses(function, name) if type(function) is FunctionType else []
         self._mentions += [(place, use, function) for use in uses or [_ANY_USE]]
 
-    def _add_attributes(self, holder: Any, label: str, owners: set[str]) -> None:
+    def _add_attributes(
+        self, holder: Any, label: str, owners: set[str], classes: Container[str] = ()
+    ) -> None:
         """Add the attributes that the code mentions or may create, and all of an object."""
         table = vars(holder)
         is_object = id(holder) in self.objects
@@ -254,8 +256,8 @@ class Places:
         is_open = is_object or self._looks_up_names
         for name in sorted({*self.attributes, *(table if is_open else ())}):
             uses = self.attributes.get(name, [_ANY_USE])
-            own_uses = [use for use in uses if not use.assigns or use.owner in owners]
-            may_be_assigned = any(use.assigns and not use.owner.startswith("self of ") for use in uses)
+            own_uses = [use for use in uses if not use.assigns or use.is_about(owners, classes)]
+            may_be_assigned = any(use.assigns and use.self_class is None for use in uses)
             if is_object and type(getattr(type(holder), name, None)) is functools.cached_property:
                 may_be_assigned = True
             may_appear = is_object or any(name in vars(base) for base in bases)

@@ -19,7 +19,7 @@ class SettledObjects:
         self._attributes = places.attributes
         self._is_users_class = is_users_class
         self._kept = kept
-        self._changed_owners = {x.owner for uses in places.attributes.values() for x in uses if x.assigns}
+        self._changed_classes = {x.self_class for uses in places.attributes.values() for x in uses}
 
     def keep(self, value: object) -> list[object]:
         """Let the settled objects in a value keep their identity, and return the new ones."""
@@ -35,18 +35,18 @@ class SettledObjects:
         if kind.__hash__ is not object.__hash__ or not has_only_users_bases(kind, self._is_users_class):
             return False
         bases = list(filter(self._is_users_class, kind.__mro__))
-        if any(f"self of {base.__qualname__}" in self._changed_owners for base in bases):
+        if any(base.__qualname__ in self._changed_classes for base in bases):
             return False
         state = object.__getstate__(value)
         tables = state if type(state) is tuple else (state,)
         attributes = [pair for table in tables if table for pair in table.items()]
         return all(self._is_fixed(*pair) for pair in attributes) and not any(
-            use.assigns and not use.owner.startswith("self of ")
+            use.assigns and use.self_class is None
             for base in bases
             for name in vars(base)
             for use in self._attributes.get(name, ())
         )
 
     def _is_fixed(self, name: str, value: Any) -> bool:
-        uses = [x for x in self._attributes.get(name, ()) if not x.owner.startswith("self of ")]
+        uses = [x for x in self._attributes.get(name, ()) if x.self_class is None]
         return is_only_looked_at(value, uses, self._kept)

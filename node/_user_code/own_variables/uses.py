@@ -10,7 +10,7 @@ import functools
 import itertools
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from types import CodeType
 from typing import Literal, NamedTuple
 
@@ -60,6 +60,7 @@ class Use(NamedTuple):
         passed_to: if it is an argument, the name that is called, and its position or keyword.
         stored_as: if it is assigned to an attribute of ``self``, the name of that.
         alias: if it is assigned to a local variable, the name of that.
+        self_class: if a method assigns to an attribute of ``self``, the qualified name of its class.
     """
 
     scope: Scope
@@ -71,10 +72,21 @@ class Use(NamedTuple):
     passed_to: tuple[str, int | str] | None = None
     stored_as: str | None = None
     alias: str | None = None
+    self_class: str | None = None
+
+    def is_about(self, owners: Container[str], classes: Container[str]) -> bool:
+        """Return whether this is an attribute of one of the ``owners``, or of ``self`` in the ``classes``."""
+        return self.owner in owners if self.self_class is None else self.self_class in classes
 
     def followed_by(self, inner: Use) -> Use:
         """Return this use, continued by one of the variable that gets its value."""
-        return inner._replace(scope=self.scope, name=self.name, owner=self.owner, tail=self.tail + inner.tail)
+        return inner._replace(
+            scope=self.scope,
+            name=self.name,
+            owner=self.owner,
+            self_class=self.self_class,
+            tail=self.tail + inner.tail,
+        )
 
     @property
     def assigns(self) -> bool:

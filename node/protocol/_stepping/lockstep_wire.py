@@ -8,7 +8,7 @@ from numpy import ndarray
 from vicinal.broker import codec
 from vicinal.broker._arrays import FLOAT64
 from vicinal.node._values.tags import measure_tags
-from vicinal.node.protocol._contract import format_round
+from vicinal.node.protocol._contract import note_refused_message
 from vicinal.node.protocol._measuring.send_log import SendLog, find_first_stray_message
 from vicinal.node.protocol._rules.stopping import is_settling
 from vicinal.node.protocol._rules.wire_format import runs_user_function, wire_format_of
@@ -147,7 +147,7 @@ class LockstepWire:
 
 def _explain_refusal(error: Exception, sender: AgentId, round_: int, kind: str, body: object) -> None:
     error.args = (f"{error}; the message is {format_body(body)}",)
-    error.add_note(format_round(sender, round_, kind))
+    note_refused_message(error, sender, round_, kind)
 
 
 def _is_flat(body: Any) -> bool:

@@ -102,7 +102,7 @@ def test_a_logged_key_is_shown_in_overrides_that_work(read_terminal):
         ("it is odd; the quotes depend on mechanism.prices", None),
         ("it is lost; set record.parquet aside", None),
         ("it is lost; set mechanism.py aside, or set config.private = 1", None),
-        ('it is long; pass overrides={"record.every": 5}, or set record.thin = true', None),
+        ('it is long; pass overrides={"record.every": 5}', None),
     ],
 )
 def test_only_an_advised_key_of_a_scenario_is_explained(notice, overrides):
@@ -338,7 +338,7 @@ def test_the_command_advises_a_relay_in_toml(capsys):
 @pytest.mark.extended("two searches")
 def test_the_command_advises_a_flag_that_works(capsys):
     Path("timed.py").write_text(
-        "import time\nasync def agent(node):\n    node.broadcast(time.time())\n"
+        "import time\nasync def agent(node):\n    node.broadcast(time.perf_counter())\n"
         "def holds(net):\n    return True\n"
     )
     agent = "agent = 'timed:agent', always = ['timed:holds']"

@@ -98,9 +98,9 @@ def test_windows_is_advised_on_the_extras_that_it_does_not_refuse(monkeypatch: p
 
 def test_a_package_that_is_missing_is_broken_or_absent() -> None:
     needed = software_checks.check_package("no-such-package-here", ">=1")
-    assert (needed.verdict, needed.todo) == ("broken", install_command("no-such-package-here>=1"))
+    assert (needed.verdict, needed.command) == ("broken", install_command("no-such-package-here>=1"))
     optional = software_checks.check_package("no-such-package-here", ">=1", "plot")
-    assert (optional.verdict, optional.todo) == (
+    assert (optional.verdict, optional.to_json()["todo"]) == (
         "absent",
         f"for figures: {install_command('matplotlib>=3.10.7')}",
     )

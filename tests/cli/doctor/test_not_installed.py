@@ -16,4 +16,4 @@ def test_the_advice_is_to_install_the_checkout(monkeypatch):
 
     monkeypatch.setattr(metadata, "requires", find_nothing)
     advice = install_command("--editable", str(ROOT))
-    assert check_packages() == [Diagnosis("vicinal", "broken", "is not installed", advice)]
+    assert check_packages() == [Diagnosis("vicinal", "broken", "is not installed", command=advice)]

@@ -44,9 +44,14 @@ def install_extra_command(extra: str) -> str:
     return install_command(*EXTRA_REQUIREMENTS[extra])
 
 
+def can_install_cvxpy() -> bool:
+    """Return whether this Python can have cvxpy. It needs osqp, which has no build for Python 3.15."""
+    return sys.version_info < (3, 15)
+
+
 def advise_installing_cvxpy() -> str:
-    """Say how to get the extra ``check``. cvxpy needs osqp, which has no build for Python 3.15."""
-    if sys.version_info < (3, 15):
+    """Say how to get the extra ``check``."""
+    if can_install_cvxpy():
         return install_extra_command("check")
     python = "py -3.14" if os.name == "nt" else "python3.14"
     programs = os.path.join("check-env", "Scripts" if os.name == "nt" else "bin", "")

@@ -1,4 +1,8 @@
-"""Tell a Python caller where the key of a scenario goes."""
+"""Tell a Python caller where the key of a scenario goes.
+
+The key is found in the notice's text. A field would not get here: the notice on a failed run quotes its
+verdict, which may come from an agent's result, and a sweep repeats notices from its stored rows.
+"""
 
 import re
 
@@ -18,10 +22,8 @@ _IN_PYTHON = {"true": "True", "false": "False", None: "..."}
 
 def explain_advised_key(notice: str) -> str:
     """Return a sentence that shows in ``overrides=`` the first key which a notice advises, and any that "and"
-    joins to it. Return "" on the command line, or if the notice advises no key or says where it goes.
+    joins to it. Return "" on the command line, or if the notice advises no key.
     """
-    if "overrides" in notice:
-        return ""
     entries: list[str] = []
     for setting in _SETTING.finditer(notice):
         lead = (setting["lead"] or "").lower()

@@ -17,9 +17,16 @@ class Diagnosis:
         verdict: the component's status.
         found: the observed value, with its unit.
         todo: the remedy, or the purpose of a missing optional component; empty if no action is needed.
+        command: the command that installs what is missing, if pip can do that.
     """
 
     name: str
     verdict: DiagnosisStatus
     found: str
     todo: str = ""
+    command: str = ""
+
+    def to_json(self) -> dict[str, str]:
+        """Return the finding for ``--json``, whose ``todo`` ends with the command."""
+        todo = ": ".join(part for part in (self.todo, self.command) if part)
+        return {"name": self.name, "verdict": self.verdict, "found": self.found, "todo": todo}

@@ -3,11 +3,17 @@
 import re
 import shutil
 import sys
+from dataclasses import replace
 from importlib import metadata
 from operator import eq, ge, gt, le, lt, ne
 from pathlib import Path
 
-from vicinal._base.system.installation import advise_installing_cvxpy, install_command, install_extra_command
+from vicinal._base.system.installation import (
+    advise_installing_cvxpy,
+    can_install_cvxpy,
+    install_command,
+    install_extra_command,
+)
 from vicinal._base.system.portability import is_posix
 from vicinal._cli.doctor.diagnosis import Diagnosis
 from vicinal.broker.embedded import find_server
@@ -53,7 +59,8 @@ def check_packages() -> list[Diagnosis]:
         vicinal_version = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
         clone = Path(__file__).resolve().parents[3]
-        return [Diagnosis("vicinal", "broken", "is not installed", install_command("--editable", str(clone)))]
+        command = install_command("--editable", str(clone))
+        return [Diagnosis("vicinal", "broken", "is not installed", command=command)]
     diagnoses = [Diagnosis("vicinal", "ok", vicinal_version)]
     for requirement in requirements:
         match = _REQUIREMENT.match(requirement)
@@ -91,17 +98,22 @@ def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis
         bounds: the version bounds, such as ``>=2.5,<2.6``.
         extra: the extra that the package belongs to, or None if it is required.
     """
-    fix = install_extra_command(extra) if extra is not None else install_command(name + bounds)
-    if extra == "check":
-        fix = advise_installing_cvxpy()
-    purpose = f"for {EXTRAS[extra]}: " if extra is not None else ""
     try:
         version = metadata.version(name)
     except metadata.PackageNotFoundError:
-        return Diagnosis(name, "broken" if extra is None else "absent", "is not installed", purpose + fix)
-    if not version_satisfies(version, bounds):
-        return Diagnosis(name, "broken" if extra is None else "poor", version, f"expected {bounds}: {fix}")
-    return Diagnosis(name, "ok", version)
+        if extra is None:
+            diagnosis = Diagnosis(name, "broken", "is not installed")
+        else:
+            diagnosis = Diagnosis(name, "absent", "is not installed", f"for {EXTRAS[extra]}")
+    else:
+        if version_satisfies(version, bounds):
+            return Diagnosis(name, "ok", version)
+        diagnosis = Diagnosis(name, "broken" if extra is None else "poor", version, f"expected {bounds}")
+    if extra is None:
+        return replace(diagnosis, command=install_command(name + bounds))
+    if extra == "check" and not can_install_cvxpy():
+        return replace(diagnosis, todo=f"{diagnosis.todo}: {advise_installing_cvxpy()}")
+    return replace(diagnosis, command=install_extra_command(extra))
 
 
 def version_satisfies(version: str, bounds: str) -> bool:
