@@ -26,7 +26,8 @@ class RoundMail:
         broadcasts: sender -> its body. It is empty if all are silent.
         openers: sender -> what makes a receiver's copy of its broadcast, unless all can share it.
         inboxes: receiver -> sender -> its direct message.
-        encoded_senders: those whose direct messages have needed ``decode_body``, in this round or before.
+        encoded_senders: those whose ordinary direct messages have needed ``decode_body``. They stay listed,
+            because an agent inspects its next message before this round is cleared.
         settling_parts: id -> the agent's part of ``all_settled``, if that is undecided.
         actions, readings: the messages to a world by sender, and those from it by receiver.
     """
@@ -43,6 +44,7 @@ class RoundMail:
         self.settling_parts: dict[str, tuple[int, object]] = {}
         self.actions: Mapping[Any, tuple[Any]] = {}
         self.readings: Mapping[str, tuple[Any]] = {}
+        self._codec_senders: set[Any] = set()  # whose direct messages have passed the codec
 
     def post_decoded(self, sender: Any, body: Any, direct: Mapping[str, Any]) -> None:
         """Take a broadcast or None, and direct messages, as the codec has decoded them."""
@@ -52,7 +54,7 @@ class RoundMail:
             self.openers[sender] = opener
         for receiver, message in direct.items():
             self.inboxes[receiver][sender] = message
-            self.encoded_senders.add(sender)
+            self._codec_senders.add(sender)
 
     def fill_in_silence(self, silence: dict[Any, None]) -> None:
         """End the posting, given None for each agent. That spares every receiver a test for each sender."""
@@ -64,9 +66,9 @@ class RoundMail:
         direct = self.inboxes.pop(receiver)
         if len(direct) > 1:
             direct = {sender: direct[sender] for sender in senders if sender in direct}
-        if self.encoded_senders:
+        if self.encoded_senders or self._codec_senders:
             for sender, body in direct.items():
-                if sender in self.encoded_senders:
+                if sender in self.encoded_senders or sender in self._codec_senders:
                     direct[sender] = decode_body(body)
         return direct
 
