@@ -67,3 +67,27 @@ def test_columns_are_labels_too_also_in_a_stored_run(value, is_right, tmp_path):
 def test_labels_that_are_the_nodes_still_count():
     expected = pd.Series({"a": 1.0, "b": 2.0})
     assert not run_returning(expected.set_axis(["b", "a"]), expected).passed
+
+
+HOURS = pd.date_range("2026-01-01", periods=2, freq="h", tz="UTC")
+DAYS = pd.date_range("2026-01-01", periods=2)
+
+
+@pytest.mark.parametrize(
+    ("labels", "own_labels"),
+    [
+        ([10, 20], [10.0, 20.0]),
+        (HOURS, HOURS.tz_convert("Europe/Berlin")),
+        (DAYS, DAYS.date),
+        (["1.1", "1.10"], ["1.1", "1.10"]),
+    ],
+)
+def test_equal_labels_match_however_they_are_written(labels, own_labels):
+    expected = pd.Series([1.0, 2.0], labels)
+    assert run_returning(pd.Series([1.0, 2.0], own_labels)[::-1], expected).passed
+    assert not run_returning(pd.Series([2.0, 1.0], own_labels), expected).passed
+
+
+def test_the_keys_of_a_returned_dict_are_labels():
+    assert run_returning({"y": 2.0, "x": 1.0}, FRAME["pv"]).passed
+    assert not run_returning({"y": 1.0, "x": 2.0}, FRAME["pv"]).passed

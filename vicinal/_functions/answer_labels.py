@@ -4,7 +4,10 @@ Such a part of an answer is stored as {LABELS_TAG: its rows' labels as text, "en
 frame also has ``COLUMNS_TAG``. A list, an array or a table that is merely numbered is compared by position.
 """
 
+import contextlib
+from collections.abc import Callable
 from dataclasses import is_dataclass
+from datetime import datetime
 from typing import Any
 
 import numpy as np
@@ -15,6 +18,8 @@ from vicinal.node._values.typed_json import name_keys
 
 LABELS_TAG = "vicinal:labels"
 COLUMNS_TAG = "vicinal:columns"
+
+type _LabelReader = Callable[[str], object]
 
 
 def add_labels(table: Any, entries: Any) -> dict[str, Any]:
@@ -59,6 +64,8 @@ def list_rows(answer: Any) -> Any:
 def align(answer: Any, returned: Any = None) -> Any:
     """Return an answer without labels, in the order of each Series or frame in a returned value."""
     if is_labelled(answer):
+        if isinstance(returned, dict) and COLUMNS_TAG not in answer:
+            return dict(zip(answer[LABELS_TAG], align(answer["entries"]), strict=True))
         return _align_table(answer, returned) if hasattr(returned, "iloc") else align(answer["entries"])
     if not has_labels(answer):
         return answer
@@ -93,10 +100,22 @@ def _align_table(answer: dict[str, Any], returned: Any) -> Any:
 
 def _find_order(labels: list[str], own_labels: list[str]) -> list[int] | None:
     """Return the place among the expected labels of each returned one, or None if they do not fit."""
-    places = {label: place for place, label in enumerate(labels)}
-    if places.keys() == set(own_labels):
-        return [places[label] for label in own_labels]
-    return [*places.values()] if _is_numbered(labels) or _is_numbered(own_labels) else None
+    readers: tuple[_LabelReader, ...] = str, _read_label  # text first, as "1.1" and "1.10" may be two labels
+    for read in readers:
+        places = {read(label): place for place, label in enumerate(labels)}
+        own = [*map(read, own_labels)]
+        if len(places) == len(labels) and places.keys() == set(own):
+            return [places[label] for label in own]
+    return [*range(len(labels))] if _is_numbered(labels) or _is_numbered(own_labels) else None
+
+
+def _read_label(label: str) -> object:
+    """Return the number or the time that a label spells, so that 10 equals 10.0, and zones do not matter."""
+    readers: tuple[_LabelReader, ...] = int, float, datetime.fromisoformat
+    for read in readers:
+        with contextlib.suppress(ValueError):
+            return read(label)
+    return label
 
 
 def _is_numbered(labels: list[str]) -> bool:
