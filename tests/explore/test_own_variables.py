@@ -6,6 +6,7 @@ import functools
 import gc
 import heapq
 import itertools
+import logging
 import os
 import random
 import shlex
@@ -16,6 +17,7 @@ import uuid
 import weakref
 from unittest import mock
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -489,7 +491,7 @@ def test_a_stepped_simulation_repeats_its_crashes_with_shared_variables():
         async def agent(node):
             if node.store.get("started"):
                 node.state["company"] = len(restarted)
-                restarted.append(node.id)
+                restarted.append("again")
             node.store["started"] = True
             await asyncio.sleep(9)
 
@@ -621,3 +623,114 @@ def test_a_peak_that_a_test_reads_after_a_search_counts_all_agents():
 
     search(agent)
     assert peak == 3
+
+
+def build_roster_agents():
+    """Return agents whose variables are no local ones of a test."""
+    holders, leaders, inside, sizes, calls = [], {}, 0, [], 0
+
+    async def listed(node):
+        holders.append(node.id)
+        size = len(holders)
+        await asyncio.sleep(0.3)
+        holders.remove(node.id)
+        return size
+
+    async def counted(node):
+        nonlocal inside
+        inside += 1
+        size = inside
+        sizes.append(size)
+        await asyncio.sleep(0.3)
+        inside -= 1
+        return size
+
+    async def elected(node):
+        return leaders.setdefault("term 1", node.id) == node.id
+
+    async def counting_its_calls(node):
+        nonlocal calls
+        calls += 1
+        return calls
+
+    return {x.__name__: x for x in (listed, counted, elected, counting_its_calls)}
+
+
+@pytest.mark.parametrize(
+    ("name", "results"),
+    [
+        ("listed", [1, 2, 3]),
+        ("counted", [1, 2, 3]),
+        ("elected", [False, False, True]),
+        ("counting_its_calls", [1, 1, 1]),
+    ],
+)
+def test_a_simulation_shares_a_variable_in_which_agents_only_enter_themselves(name, results):
+    assert sorted(vicinal.Simulation(PATH, build_roster_agents()[name]).run().results.values()) == results
+
+
+def test_a_run_shares_a_roster_only_if_its_conditions_get_no_trial(tmp_path):
+    holders = []
+
+    async def agent(node):
+        (tmp_path / str(node.id)).touch(exist_ok=node.rules["again"])
+        holders.append(node.id)
+        node.state["company"] = len(holders) - 1
+        return len(holders)
+
+    options = {"virtual": True, "out": False}
+    assert set(vicinal.run(PATH, agent, rules={"again": False}, **options).values.values()) == {1}
+    with pytest.raises(vicinal.Failure, match="all agents shared holders"):
+        vicinal.run(PATH, agent, rules={"again": True}, always=[nobody_has_company], **options)
+
+
+def test_a_repetition_leaves_no_trace(capsys, caplog):
+    def build_agent(memo):
+        async def agent(node):
+            node.broadcast(memo.setdefault(2, 4))
+            print("started", file=sys.stderr)
+            logging.getLogger("agent").warning("started")
+            random.random(), np.random.random()
+            shlex.quote("started")
+            await awaited()
+
+        return agent
+
+    def observe(**options):
+        random.seed(1), np.random.seed(1)
+        with mock.patch("shlex.quote", autospec=True) as patched:
+            simulate(build_agent({}), **options)
+        calls = patched.call_count, awaited.await_count
+        awaited.reset_mock()
+        return calls, capsys.readouterr().err, random.random(), np.random.random()
+
+    awaited = mock.AsyncMock()
+    assert observe() == observe(variables={"memo": "own"})
+    assert caplog.messages == ["started"] * 6
+
+
+def test_a_repetition_does_not_use_up_the_answers_of_a_mock():
+    def build_agent(memo, ask):
+        async def agent(node):
+            node.broadcast(memo.setdefault(2, 4) + ask())
+
+        return agent
+
+    ask = mock.Mock(side_effect=range(9))
+    simulate(build_agent({}, ask))
+    assert ask() == 3
+
+
+def test_agents_that_call_a_mock_get_their_trial():
+    def build_agent(terms, spy):
+        async def agent(node):
+            spy()
+            node.state["company"] = len(terms)
+            terms.append(1)
+
+        return agent
+
+    spy = mock.Mock()
+    failure = catch_failure(simulate, build_agent([], spy), nobody_has_company)
+    assert failure.check == "nobody_has_company"
+    assert spy.call_count == 3

@@ -7,7 +7,7 @@ only make a test blind. This needs the statement around each reading, so it pars
 import ast
 import functools
 import linecache
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from vicinal.node._user_code.own_variables.uses import ADDING_METHODS, Use, list_uses, only_add
@@ -25,24 +25,35 @@ _HARMLESS_CALLS = frozenset(
 )
 
 
-class _Effect(NamedTuple):
-    """A statement raises, assigns to a plain name, folds a value into a variable, or records it there."""
+class Effect(NamedTuple):
+    """A statement raises, assigns to a plain name, folds a value into a variable, or records it there.
 
-    kind: Literal["raise", "assign", "fold", "record"]
+    Or it returns the value, or calls something with it.
+    """
+
+    kind: Literal["raise", "assign", "fold", "record", "return", "call"]
     name: str = ""
 
 
 class Influence:
     """What the readings of one variable can change.
 
+    Args:
+        is_report: whether an effect of this code only shows the value to a test, and so does not count.
     Attributes:
         only_observes: whether that is at most an exception, and variables of which the same holds.
         reached: those variables, including this one, and None if there is an exception.
     """
 
-    def __init__(self, place: Place, places: Collection[Place]) -> None:
+    def __init__(
+        self,
+        place: Place,
+        places: Collection[Place],
+        is_report: Callable[[Effect, CodeType], bool] = lambda effect, code: False,
+    ) -> None:
         self.reached: set[Place | None] = set()
         self._places = places
+        self._is_report = is_report
         self._followed_locals: set[tuple[CodeType, str]] = set()
         self.only_observes = self._follow_variable(place)
 
@@ -59,16 +70,22 @@ class Influence:
         if use.site is None:
             return False
         code, position = use.site
-        statement = _find_statement(code, position)
+        statement = find_statement(code, position)
         if statement is None or (effects := _list_effects(statement)) is None:
             return False
         is_test = isinstance(statement, ast.If | ast.For)
         return all(self._follow_effect(effect, code, source, is_test=is_test) for effect in effects)
 
-    def _follow_effect(self, effect: _Effect, code: CodeType, source: Place, *, is_test: bool) -> bool:
+    def _follow_effect(self, effect: Effect, code: CodeType, source: Place, *, is_test: bool) -> bool:
         if effect.kind == "raise":
             self.reached.add(None)
             return True
+        if effect.kind == "return" and is_test:
+            return False  # the value decides whether the agent goes on
+        if self._is_report(effect, code):
+            return True
+        if effect.kind in ("return", "call"):
+            return False
         if effect.kind == "assign" and effect.name in (*code.co_varnames, *code.co_cellvars):
             if (code, effect.name) in self._followed_locals:
                 return True
@@ -82,7 +99,7 @@ class Influence:
         return bool(targets) and all(map(self._follow_variable, targets))
 
 
-def _find_statement(code: CodeType, position: tuple[int, int]) -> ast.stmt | None:
+def find_statement(code: CodeType, position: tuple[int, int]) -> ast.stmt | None:
     """Return the innermost statement at a line and column, or None if the code has no source."""
     linecache.checkcache(code.co_filename)
     for statement in reversed(_list_statements("".join(linecache.getlines(code.co_filename)))):
@@ -100,28 +117,33 @@ def _list_statements(source: str) -> list[ast.stmt]:
         return []
 
 
-def _list_effects(statement: ast.stmt) -> list[_Effect] | None:
-    """Return all that a statement can do, or None if it can do anything else, such as send or return."""
+def _list_effects(statement: ast.stmt) -> list[Effect] | None:
+    """Return all that a statement can do, or None if it can do anything else, such as wait or break."""
     match statement:
         case ast.Assert() | ast.Raise() | ast.Expr(ast.Call(ast.Attribute(_, "fail") | ast.Name("fail"))):
-            return [_Effect("raise")]
-        case ast.If(_, [first, *_]) if _list_effects(first) == [_Effect("raise")] and not statement.orelse:
-            return [_Effect("raise")]
+            return [Effect("raise")]
+        case ast.If(_, [first, *_]) if _list_effects(first) == [Effect("raise")] and not statement.orelse:
+            return [Effect("raise")]
         case ast.If(test, body, other) if _is_harmless(test):
             return _join_effects([*body, *other])
         case ast.For(target, items, body, other) if _is_harmless(items):
             return _join_effects([ast.Assign([target], items), *body, *other])
         case ast.Assign([target], value) | ast.AugAssign(target, _, value) if _is_harmless(value):
-            name = _name_variable(target)
-            if type(statement) is ast.AugAssign or name in map(_name_variable, ast.walk(value)):
-                return [_Effect("fold", name)]
-            return [_Effect("assign" if type(target) is ast.Name else "record", name)]
+            name = name_variable(target)
+            if type(statement) is ast.AugAssign or name in map(name_variable, ast.walk(value)):
+                return [Effect("fold", name)]
+            return [Effect("assign" if type(target) is ast.Name else "record", name)]
         case ast.Expr(ast.Call(ast.Attribute(target, method), arguments, [])) if method in _CHANGING_METHODS:
-            return [_Effect("record", _name_variable(target))] if all(map(_is_harmless, arguments)) else None
+            return [Effect("record", name_variable(target))] if all(map(_is_harmless, arguments)) else None
+        case ast.Expr(ast.Call(callee, arguments, keywords)):
+            values = (callee, *arguments, *(keyword.value for keyword in keywords))
+            return [Effect("call", name_variable(callee))] if all(map(_is_harmless, values)) else None
+        case ast.Return(result) if result and _is_harmless(result):
+            return [Effect("return")]
     return None
 
 
-def _join_effects(statements: list[ast.stmt]) -> list[_Effect] | None:
+def _join_effects(statements: list[ast.stmt]) -> list[Effect] | None:
     lists = list(map(_list_effects, statements))
     return None if None in lists else [effect for effects in lists for effect in effects or ()]
 
@@ -130,10 +152,10 @@ def _is_harmless(expression: ast.expr) -> bool:
     nodes = list(ast.walk(expression))
     if any(isinstance(x, ast.Await | ast.Yield | ast.YieldFrom | ast.NamedExpr | ast.Lambda) for x in nodes):
         return False
-    return all(_name_variable(x.func) in _HARMLESS_CALLS for x in nodes if isinstance(x, ast.Call))
+    return all(name_variable(x.func) in _HARMLESS_CALLS for x in nodes if isinstance(x, ast.Call))
 
 
-def _name_variable(node: ast.AST) -> str:
+def name_variable(node: ast.AST) -> str:
     """Return "b" for ``b`` or ``a.b[0]``, or else a text that names no variable."""
     while isinstance(node, ast.Subscript):
         node = node.value

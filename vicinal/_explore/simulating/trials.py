@@ -1,7 +1,6 @@
 """Repeat a run that has passed with shared variables, and report what else its agents have shared."""
 
 import contextlib
-import io
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
@@ -9,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._explore.errors import Failure, is_verdict
 from vicinal._explore.setup import notice_once, with_sharing
+from vicinal._explore.sharing.side_effects import Unrepeatable, hide_side_effects
 from vicinal._explore.sharing.variables import NOTICE_NAME
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.node._user_code.own_variables.variables import Variables
@@ -72,16 +72,18 @@ class RunRepeater:
             return None
         repeated.sharing.changed.update(self._setup.sharing.changed)
         trial = find_failing_trial(repeated, 0, self._play)
+        if trial is None or trial.failure is None or trial.failure.check == Unrepeatable.__name__:
+            return None
         # A repetition lacks the caller's holds and its writes to states or variables, and may fail for that.
-        return trial.failure if trial is not None and self._play(repeated).failure is None else None
+        return trial.failure if self._play(repeated).failure is None else None
 
     def _play(self, setup: Setup) -> SeededRun:
         world = SeededRun(setup, self._seed, self._faults)
         with (
+            hide_side_effects(),
             self._of_conditions.copy_for_all(self._of_conditions.own).swapped_in(),
-            contextlib.redirect_stdout(io.StringIO()),
             contextlib.closing(world),
-            contextlib.suppress(Failure),
+            contextlib.suppress(Failure, Unrepeatable),
         ):
             for step in self.steps:
                 step(world)
