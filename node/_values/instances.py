@@ -69,7 +69,8 @@ def _list_simple_fields(cls: Any) -> tuple[str, ...] | None:
 
     Most messages with a class have such a one, and need none of the care that the others get below.
     """
-    if not is_dataclass(cls) or issubclass(cls, (Enum, tuple, BaseException)) or _list_exclusions(cls):
+    is_record = not issubclass(cls, (Enum, tuple, BaseException)) and is_dataclass(cls)
+    if not is_record or _list_exclusions(cls):
         return None
     names = _list_fields(cls)
     has_setter = any(hasattr(inspect.getattr_static(cls, name, None), "__set__") for name in names)

@@ -96,8 +96,9 @@ def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp
     reply = execute(slow, interrupt)
     assert reply["ename"] == "KeyboardInterrupt", reply
     assert psutil.Process(process.pid).children(recursive=True) == []
-    with pytest.raises(vicinal.UserError, match="interrupted"):
-        vicinal.open_run(tmp_path / "slow")
+    verdict = vicinal.open_run(tmp_path / "slow").verdict
+    assert verdict.startswith("unfinished")
+    assert "interrupted" in verdict
 
 
 ENDLESS = """

@@ -243,7 +243,8 @@ def find_named_files(base: Path, strings: list[str]) -> list[Path]:
     # Each load of a scenario asks this for every string of the user's code, for which pathlib is too slow.
     if not (names := [text for text in strings if "." in text]):
         return []
-    folders = [base, *filter(os.path.isdir, (os.path.join(base, text) for text in strings))]
+    paths = (os.path.join(base, text) for text in strings)
+    folders = [str(base), *(path for path in paths if os.path.isdir(path))]
     candidates = (os.path.join(folder, name) for folder in folders for name in names)
     return [Path(file) for file in candidates if os.path.isfile(file)]
 

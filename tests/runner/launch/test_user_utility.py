@@ -50,7 +50,8 @@ def test_utility_that_violates_its_bounds_ends_a_process_run_with_its_record(vic
     assert json.loads((out / "failed.json").read_text())["error"] in line
     rounds, values, agents = record.read_record(out).series("allocation")
     own = values[:, agents.index("a1")]
-    assert max(rounds[np.isfinite(own)]) == int(found[1]) - 1
+    # The message that the failing code leads up to would have brought the measurements of the round before.
+    assert max(rounds[np.isfinite(own)]) == int(found[1]) - 2
 
 
 @pytest.mark.extended("starts real processes")
