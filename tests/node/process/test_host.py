@@ -247,7 +247,7 @@ AT_WORK = [(k for k in ())]
 
 def share_a_variable(config):
     AT_WORK.append(len(AT_WORK))
-    yield Say()
+    yield Say(len(AT_WORK))
 
 
 @pytest.mark.parametrize(("shares", "warnings"), [(["ab"], 1), (["a", "b"], 0)])
