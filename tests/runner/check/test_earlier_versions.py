@@ -1,6 +1,7 @@
 """Test that a stored run keeps its stored verdict when the judges change, unless it was altered."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -128,6 +129,22 @@ def test_a_failure_cannot_be_edited_into_a_pass(forged, monkeypatch):
         directory = backdate(store_consensus())
     edit(directory / "result.json", kept_promise=True, **forged)
     assert "stored-result" in verify_run_directory(directory).failed
+
+
+def joining_lists(config):
+    heard = yield vicinal.Say([1])
+    if "LATER" in os.environ:  # what a mechanism gets in lockstep since 0.22
+        return [[0] + theirs for theirs in heard.broadcasts.values()]  # noqa: RUF005
+    return 1
+
+
+def test_a_replay_that_raises_is_excused_only_for_another_version(monkeypatch):
+    vicinal.run([(0, 1)], joining_lists, expected=1, lockstep=True, plot=False, out="run")
+    monkeypatch.setenv("LATER", "")
+    assert verify_run_directory(Path("run")).failed
+    verdicts = {check.name: check.verdict for check in verify_run_directory(backdate(Path("run"))).lines}
+    assert (verdicts["replay"], verdicts["expected"]) == ("not checked", "pass")
+    assert "fail" not in verdicts.values()
 
 
 def command(*arguments):

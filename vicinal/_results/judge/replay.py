@@ -9,6 +9,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.spelling import format_count
+from vicinal._results.record.run_files.directory import find_other_version
 from vicinal.interface._agents.simulation import run_in_lockstep
 from vicinal.interface._judging.array_comparison import find_largest_difference
 from vicinal.interface._judging.comparison import relative_difference
@@ -36,6 +37,7 @@ REPLAY_TRACKER: ContextVar[ReplayTracker] = ContextVar(
 # The tolerance for comparing a stored outcome with a rerun, needed because another machine may round
 # differently.
 REPLAY_TOLERANCE = 1e-9
+_REPLAY_REASON = "relative difference from a replay of the protocol"
 
 
 def track_rounds(recorded_run: RecordedRun) -> AbstractContextManager[Callable[[int], None]]:
@@ -52,7 +54,15 @@ def check_replay(outcome: OutcomeSpec, recorded_run: RecordedRun) -> Check:
     if SKIPS_REPLAY.get():
         return unchecked(REPLAY_CHECK, SKIPPED_REASON)
     with separate_replayed_variables(recorded_run):
-        replay = _replay(recorded_run)
+        try:
+            replay = _replay(recorded_run)
+        except Exception as error:
+            # Agents that were written for another version may raise anything. As with a replay that differs,
+            # that says nothing about their run, so the other checks go on.
+            if not recorded_run.directory.is_dir() or find_other_version(recorded_run.directory) is None:
+                raise
+            flaw = f"the replay failed: {type(error).__name__}: {error}"
+            return measured(REPLAY_CHECK, 1.0, REPLAY_TOLERANCE, _REPLAY_REASON, flaw)
     return _compare_with_replay(outcome, recorded_run, replay)
 
 
@@ -93,9 +103,7 @@ def _compare_with_replay(outcome: OutcomeSpec, recorded_run: RecordedRun, replay
             if error > max(worst, REPLAY_TOLERANCE):
                 flaw = f"agent {agent} reports {difference}"
             worst = max(worst, error)
-    return measured(
-        REPLAY_CHECK, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw
-    )
+    return measured(REPLAY_CHECK, worst, REPLAY_TOLERANCE, _REPLAY_REASON, flaw)
 
 
 def _compare_json(name: str, reported: object, replayed: object) -> tuple[float, str]:

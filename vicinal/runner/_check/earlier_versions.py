@@ -5,7 +5,7 @@
   new findings. So if you add or tighten a check, give it one name in ``checks`` and in ``verify``.
 - Any other failure counts, because it is how an altered record or report shows. So does a number that exceeds
   the very tolerance which it had met. If you change what a check measures, also change its name or tolerance.
-- A replay that differs proves nothing, because the agents may compute otherwise today.
+- A replay that differs or raises proves nothing, because the agents may compute otherwise today.
 - If the agents are known to have had other arithmetic, no recomputation proves anything, and the run is
   judged by its recorded outcome. ``Mechanism._list_unrepeatable`` tells which runs these are.
 - A run that has failed still fails, unless the user has set a tolerance or left its outcome unchecked.
