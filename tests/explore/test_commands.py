@@ -205,12 +205,10 @@ def test_explore_takes_holds_seconds_and_jobs(command, scenario):
 
 
 MASKED = """
-import asyncio, random
-
-MASKS = random.Random()
+import asyncio, ssl
 
 async def greet(reader, writer):
-    writer.write(MASKS.randbytes(8))
+    writer.write(ssl.RAND_bytes(8))  # unlike `random` and `os.urandom`, it follows no seed
     writer.close()
 
 async def agent(node):

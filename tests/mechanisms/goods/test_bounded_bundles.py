@@ -125,7 +125,7 @@ def test_a_huge_amount_hides_no_wrong_price(monkeypatch):
     functions = [lambda x, y, w=w: rise_slowly(x, y, w) for w in (1, 2, 4)]
     result = run(functions, capacities=[7, 1e9], **AT_MOST)
     assert not result.passed
-    assert "efficiency" in list_failed_checks(result)
+    assert "optimality" in list_failed_checks(result)
 
 
 @SLOW
@@ -247,7 +247,7 @@ def test_a_fault_that_agents_and_planner_share_fails_the_run_and_check(monkeypat
     monkeypatch.setattr(LimitSearch, "run", falsified)
     result = run(MATCHED, capacities=[6, limit], **AT_MOST)
     assert "optimality" in [check.name for check in result.checks if check.verdict == "fail"]
-    assert "efficiency" in list_failed_checks(result)
+    assert "optimality" in list_failed_checks(result)
 
 
 @SLOW

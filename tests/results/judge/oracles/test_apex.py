@@ -120,7 +120,6 @@ def test_the_total_score(mechanism, drawn, infeasible):
         ({"rounds": 400, "lag": 1}, 2.5 / 20),
         ({"rounds": 100, "lag": 4}, 0.25),
         ({"rounds": 99, "lag": 1}, None),
-        ({"rounds": 400, "lag": 1, "revision": 1}, None),
     ],
 )
 def test_the_default_limit_of_the_certificate(rules, limit):
@@ -153,21 +152,28 @@ def test_the_search_shares_300_misreports_among_at_most_25_agents(agents, examin
     assert judge._search_profitable_misreports([replay]) == expected
 
 
-def test_the_least_equal_pair_counts_under_the_current_bundled_rules():
+def test_the_least_equal_pair_counts_under_the_bundled_rules():
     scores = dict(zip(AGENTS, [[2, 1, 0, 0]] * 2 + [[0, 0, 2, 1]] * 2, strict=True))
     run = play(build_scenario("apex-allocation"), {"environment.scores": scores, "mechanism.rounds": 2})
     run = run.with_fields(["a4"], bids=(1000, 1000))  # so a3 always gets their favourite
     assert_numbers(run.judge(), inequality=1.0, unequal=["a4", "a3"])
-    assert run.measure(rule="own:Bidder")["inequality"] is run.measure(revision=1)["inequality"] is None
+    assert run.measure(rule="own:Bidder")["inequality"] is None
+
+
+def finish_under_version_0_1(run):
+    """Return a run with the rules of that version, which had no revision."""
+    finished = run.as_finished()
+    del finished.game.rules["revision"]
+    return finished
 
 
 def test_version_0_1_numbered_partners_within_the_component():
     run = play_split("apex-matching")
     partners = {"a1": "a3", "a3": "a1", "a2": "a4", "a4": "a2"}
     assert run.judge().drawn_names == partners
-    assert judge.name_drawn_outcomes(run.with_fields(AGENTS, drawn=0).as_finished(revision=1)) == partners
+    assert judge.name_drawn_outcomes(finish_under_version_0_1(run.with_fields(AGENTS, drawn=0))) == partners
     vote = play_whole("apex-voting").with_fields(AGENTS, drawn=1)
-    assert judge.name_drawn_outcomes(vote.as_finished(revision=1)) == dict.fromkeys(AGENTS, "2")
+    assert judge.name_drawn_outcomes(finish_under_version_0_1(vote)) == dict.fromkeys(AGENTS, "2")
 
 
 def play_totals(mechanism, scores, **environment):
