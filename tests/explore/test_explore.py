@@ -243,7 +243,7 @@ def test_eventually_sees_the_states_as_they_are(test):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_in_processes_a_condition_sees_sets_and_fails_on_a_converted_enum(user_module):
+def test_in_processes_a_condition_sees_sets_and_enums(user_module):
     module = user_module(
         "import enum\n"
         "class Role(enum.Enum): LEADER = 1\n"
@@ -254,7 +254,7 @@ def test_in_processes_a_condition_sees_sets_and_fails_on_a_converted_enum(user_m
     names = [f"{module.__name__}:{name}" for name in ("one_leader", "all_return")]
     result = vicinal.run(PAIR, module.agent, overrides={"mechanism.eventually": names}, hosts=1, out=False)
     assert [check.verdict for check in result.checks[:2]] == ["fail", "pass"]
-    assert "loses each Role" in result.verdict
+    assert "'role': <Role.LEADER: 1>" in result.verdict
     assert result.states["a"]["peers"] == {(1, 2)}
 
 

@@ -20,7 +20,7 @@ import pydantic_core
 import pytest
 
 import vicinal
-from vicinal._caller import scenario_code as user_state
+from vicinal._caller import scenario_code
 from vicinal.node._user_code import classes
 from vicinal.node._user_code.imports import _refreshing_lock
 from vicinal.node._user_code.scripts.code_digest import digest_value
@@ -301,9 +301,9 @@ def before_copying(monkeypatch):
     def set_action(module, action):
         copy_code = module.copy_script_code
 
-        def act_and_copy(*arguments):
+        def act_and_copy(*arguments, **keywords):
             action()
-            return copy_code(*arguments)
+            return copy_code(*arguments, **keywords)
 
         monkeypatch.setattr(module, "copy_script_code", act_and_copy)
 
@@ -315,7 +315,7 @@ def before_copying(monkeypatch):
 @pytest.mark.parametrize("name", ["greet", "echo"])
 def test_a_run_in_processes_keeps_its_agent(visit, before_copying, name):
     main = visit(1)
-    before_copying(user_state, lambda: in_another_thread(visit, 2))
+    before_copying(scenario_code, lambda: in_another_thread(visit, 2))
     assert vicinal.run(PAIR, getattr(main, name), plot=False).values == {0: main.Ping(1), 1: main.Ping(1)}
 
 
