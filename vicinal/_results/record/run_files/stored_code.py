@@ -20,7 +20,7 @@ from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.topologies import scenario
-from vicinal.topologies._loading import user_classes as loading
+from vicinal.topologies._loading import user_classes
 from vicinal.topologies._loading.stored_scenarios import replace_weighted_summary
 
 if TYPE_CHECKING:
@@ -148,10 +148,10 @@ def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]
     """Load a scenario without importing user code, and return (scenario, names of the skipped imports). The
     scenario is None if it cannot be loaded without them.
     """
-    with loading.skip_user_imports() as names:
+    with user_classes.skip_user_imports() as names:
         try:
             return _load_resolved(path), names
-        except loading.CodeRequired, UserError, ValueError:
+        except user_classes.CodeRequired, UserError, ValueError:
             if not names:
                 raise
             return None, names
