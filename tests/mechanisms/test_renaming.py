@@ -121,8 +121,8 @@ def gossip_market(a, b, c, d, *_):
 
 def network_market(buyer, cheap, dear, s, t, *sellers):
     players = {buyer: {"source": s, "sink": t, "valuation": lambda d: 2 * d**0.5}}
-    players |= {seller: {"edge": cheap, "cost": lambda x: x**2} for seller in sellers[:2]}
-    players |= {seller: {"edge": dear, "cost": lambda x: 9 * x**2} for seller in sellers[2:4]}
+    players |= {seller: {"edge": cheap, "cost": lambda x: x**2, "capacity": 1} for seller in sellers[:2]}
+    players |= {seller: {"edge": dear, "cost": lambda x: 9 * x**2, "capacity": 1} for seller in sellers[2:4]}
     environment = {"edges": {cheap: [s, t], dear: [s, t]}, "shortest_routes": 1}
     return HUB, {"utilities": players, "environment": environment}, "allocation taxes"
 
