@@ -13,6 +13,7 @@ import shlex
 import sys
 import time
 import types
+import typing
 import uuid
 import weakref
 from unittest import mock
@@ -153,6 +154,44 @@ def test_a_memo_with_a_flag_passes_in_silence(call, caplog):
 
     call(agent)
     assert (squares is None, caplog.messages) == (call is not simulate, [])  # a test keeps what it reads
+
+
+class Entry(typing.NamedTuple):
+    term: int
+
+
+class Voter:
+    votes = 0
+
+    async def run(self, node):
+        self.term = Entry(0).term
+        self.term += 1
+        self.votes += 1
+        node.state["holds"] = self.term == self.votes
+
+
+def test_a_sum_in_an_agents_attribute_changes_no_class():
+    assert "Each agent has its own" not in str(catch_failure(search, Voter))
+
+
+@pytest.mark.extended("takes a second")
+def test_a_trial_gets_a_plan_whose_held_messages_are_unused():
+    heard = {}
+
+    async def agent(node):
+        node.store["starts"] = node.store.get("starts", 0) + 1
+        node.broadcast("hello")
+        async for message in node:
+            heard[message.body] = heard.get(message.body) or message.sender
+            node.state["kinds"] = len(heard)
+            if message.body == "hello":
+                node.send(message.sender, "welcome")
+
+    def knows_two_kinds_at_most(net):
+        return all(state.get("kinds", 0) <= 2 for state in net.states.values())
+
+    tried = vicinal.explore(PATH, agent, duration=2, steps=6000, always=[knows_two_kinds_at_most], hold=True)
+    assert tried.runs > 50
 
 
 def build_counting_agent(holders):

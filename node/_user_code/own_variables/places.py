@@ -1,6 +1,7 @@
 """List the variables that the agents' code can reach, each with a way to exchange its value."""
 
 import functools
+import inspect
 import os
 import sys
 from collections import defaultdict
@@ -266,6 +267,7 @@ class Places:
                 continue
             if bases:
                 place = self._add(holder, name, f"{label}.{name}", _access_class_attribute(holder, name))
+                own_uses = [_relate_to_class(use, place.read(), owners) for use in own_uses]
             else:
                 place = self._add(table, name, f"{label}.{name}", _access_entry(table, name))
             place.uses += own_uses
@@ -282,6 +284,13 @@ class Places:
         if not has_only_users_bases(kind, self._code.is_users_class):
             return False
         return not any("__slots__" in vars(x) and x.__name__ not in NEUTRAL_BASES for x in kind.__mro__)
+
+
+def _relate_to_class(use: Use, value: object, owners: Container[str]) -> Use:
+    """Take ``self.term += 1`` for a mere reading of a class's field or default of that name."""
+    is_fixed = isinstance(value, int | float | str | tuple | None) or inspect.isdatadescriptor(value)
+    assigns_elsewhere = use.tail == "AS" and use.owner not in owners
+    return use._replace(tail="?") if is_fixed and assigns_elsewhere else use
 
 
 def _list_called_functions(code: AgentCode, entry_points: list[object]) -> list[FunctionType]:

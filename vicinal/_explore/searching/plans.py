@@ -12,6 +12,7 @@ None is critical, but a change to any of them, or to the order of the draws, cha
 
 import math
 from collections.abc import Callable, Collection
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -184,6 +185,11 @@ class Plan:
     def with_tactic(self, tactic: Tactic) -> Plan:
         """Return this plan with one more tactic."""
         return replace(self, tactics=(*self.tactics, tactic))
+
+    def copy(self) -> Plan:
+        """Return this plan for a further run, with its own copy of the state that a run changes."""
+        tactics, stalls = deepcopy((self.tactics, self.stalls))  # together, since they share a generator
+        return replace(self, tactics=tactics, stalls=stalls)
 
     def without_faults(self) -> Plan:
         """Return a plan with the same seed, times and drift, and nothing else."""
