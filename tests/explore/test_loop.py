@@ -132,7 +132,10 @@ def test_only_one_module_uses_private_names_of_asyncio():
 
 
 @pytest.mark.extended("takes over a quarter of a second")
-def test_memory_does_not_grow_with_messages_cancelled_timers_or_handled_exceptions():
+def test_memory_does_not_grow_with_messages_cancelled_timers_or_handled_exceptions(monkeypatch):
+    # This cache fills and empties, which would look like growth in so short a run.
+    monkeypatch.setattr("vicinal._explore.incarnation._MAX_RECENT_PARCELS", 64)
+
     async def fail():
         raise KeyError
 

@@ -12,7 +12,7 @@ from numpy import random
 
 from vicinal.mechanisms import Say
 
-IMPORTED_IN = os.getpid()
+__imported_in__ = os.getpid()  # under an ordinary name, agents would get the caller's value
 
 
 def describe(array):
@@ -62,7 +62,7 @@ async def echo_types(node):
 
 
 async def draw(node):
-    return [random.random(), os.getpid() == IMPORTED_IN, len(networkx.path_graph(2))]
+    return [random.random(), os.getpid() == __imported_in__, len(networkx.path_graph(2))]
 
 
 async def compute_forever(node):

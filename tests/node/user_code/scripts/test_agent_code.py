@@ -104,7 +104,8 @@ def test_a_copy_lists_the_modules_that_it_imports_and_their_digests(script, user
     loaded = scenario_from_arguments(PAIR, agent=(own := user_module(MIX)).mix)
     digest = hashlib.sha256(Path(own.__file__).read_bytes()).hexdigest()
     for copy, expected in ((None, [own]), (copy_script_code(["__main__:f"]), [own, *modules])):
-        found = list_module_digests(loaded, "vicinal.interface.registry:protocol_of", copy)
+        protocol = "vicinal.interface.registry:protocol_of"
+        found = list_module_digests(loaded._bundle, loaded.path.parent, protocol, copy)
         assert found == {module.__name__: (module.__file__, digest) for module in expected}
 
 
@@ -112,7 +113,7 @@ def test_an_edit_during_a_run_matters_only_for_files_that_may_still_be_read(user
     module = user_module(MIX + "def later():\n    import imported_later")
     Path("imported_later.py").touch()
     notices = []
-    with warn_of_edits(scenario_from_arguments(PAIR, agent=module.mix), notices.append):
+    with warn_of_edits(scenario_from_arguments(PAIR, agent=module.mix)._bundle, notices.append):
         for file in (module.__file__, "imported_later.py"):
             Path(file).write_text("# edited")
     assert ["imported_later.py" in notice for notice in notices] == [True]

@@ -148,14 +148,14 @@ def test_a_sweep_of_a_scripts_code_resumes_only_on_request(script):
 
 @pytest.mark.processes
 @pytest.mark.extended("the core compares variables in a host and in a search")
-def test_a_sweep_names_a_changed_variable_of_any_function_once(user_module, caplog):
+def test_a_sweeps_workers_get_the_changed_variable_of_any_function(user_module, caplog):
     first = user_module(MIX)
     second = user_module(MIX)
     second.SCALE = 2
     grid = {"mechanism.agent": [first.mix, second.mix]}
-    vicinal.sweep(PAIR, first.mix, grid, seeds=2, jobs=2, **PROBLEM)
-    [notice] = [text for text in caplog.messages if "SCALE" in text]
-    assert notice.startswith(f"{second.__name__}.SCALE has another value")
+    table = vicinal.sweep(PAIR, first.mix, grid, seeds=2, jobs=2, **PROBLEM)
+    assert table["mean"].to_pylist() == [4.0, 4.0, 8.0, 8.0]
+    assert "SCALE" not in caplog.text
 
 
 @pytest.mark.processes
@@ -172,9 +172,7 @@ def test_a_sweep_names_a_changed_variable_of_any_function_once(user_module, capl
             LEASE + GUARD + "HOLDERS = 2; lock = threading.Lock(); search()", "lock cannot be", id="lock"
         ),
         pytest.param(LEASE + "HOLDERS = 2; search()", "a script must call", id="unguarded"),
-        pytest.param(
-            "import algo\n" + GUARD + "algo.HOLDERS = 2; algo.search()", "algo.HOLDERS has", id="module"
-        ),
+        pytest.param("import algo\n" + GUARD + "algo.HOLDERS = 2; algo.search()", None, id="module"),
     ],
 )
 def test_explore_with_jobs_searches_the_scripts_values(run_script, tmp_path, source, obstacle):
