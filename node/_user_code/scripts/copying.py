@@ -27,6 +27,7 @@ def copy_script_code(
     classes: Iterable[type] = (),
     *,
     values_of: Sequence[str] = (),
+    for_other_machines: bool = False,
 ) -> ScriptCopy | None:
     """Copy the objects that are named ``__main__:name``, with their current values. Return None if there are
     none.
@@ -34,6 +35,7 @@ def copy_script_code(
     Args:
         input_tables: the tables of all agents' private inputs, which the code must not reach.
         values_of: the ``module:name`` of code that needs the current values of the user's modules.
+        for_other_machines: as for ``find_current_values``.
     Raises:
         UserError: naming what cannot be copied.
     """
@@ -44,13 +46,20 @@ def copy_script_code(
     entry_points = list(objects.values())
     # Following the code also completes its lazy imports, which have no pickle.
     code = AgentCode(values_of, entry_points)
-    if values_of and (current := find_current_values(code, tables)):
+    if values_of and (current := find_current_values(code, tables, for_other_machines=for_other_machines)):
         objects["current values"] = current
     return copy_value(objects, entry_points, tables) if objects else None
 
 
-def find_current_values(code: AgentCode, input_tables: Sequence[object] = ()) -> CurrentValues:
-    """Return the values of the user's modules that some code mentions, as far as they can be sent."""
+def find_current_values(
+    code: AgentCode, input_tables: Sequence[object] = (), *, for_other_machines: bool = False
+) -> CurrentValues:
+    """Return the values of the user's modules that some code mentions, as far as they can be sent.
+
+    Args:
+        for_other_machines: whether to leave out every value that an import makes too. The import there must
+            make its own, or ``Path(__file__).with_name("data.csv")`` would lead to this machine's folder.
+    """
 
     def can_send(value: object, max_bytes: int | None) -> bool:
         if type(value) in (int, float, bool, type(None)):
@@ -63,18 +72,18 @@ def find_current_values(code: AgentCode, input_tables: Sequence[object] = ()) ->
             return False
         return True
 
-    small, large = [], []
+    unasked, suspects = [], []
     for variable in list_module_values(code):
-        if can_send(variable.value, _SMALL_VALUE_BYTES):
-            small.append(variable)
+        if not for_other_machines and can_send(variable.value, _SMALL_VALUE_BYTES):
+            unasked.append(variable)
         elif can_send(variable.value, None):
-            large.append(variable)
-    if large:
-        from vicinal.node._user_code.scripts.changed_variables import list_unlike_import
+            suspects.append(variable)
+    if not suspects:
+        return CurrentValues(unasked, ())
+    from vicinal.node._user_code.scripts.changed_variables import list_unlike_import
 
-        changed = list_unlike_import([(x.module, str(x.path[0])) for x in large])
-        large = [x for x in large if (x.module, x.path[0]) in changed]
-    return CurrentValues(small, large)
+    changed = list_unlike_import([(x.module, str(x.path[0])) for x in suspects])
+    return CurrentValues(unasked, [x for x in suspects if (x.module, x.path[0]) in changed])
 
 
 def copy_value(

@@ -6,6 +6,7 @@ The runner sends the digests of its variables, and the other process answers wit
 import logging
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
+from pathlib import PurePath
 from types import FunctionType, ModuleType
 from typing import NamedTuple
 
@@ -65,6 +66,9 @@ def digest_variables(
         for label, value in (*_label_functions(objects), *code.list_values(without_script=without_script)):
             label = label.replace("__mp_main__.", "")  # the script's name in a pool's worker
             if label.rpartition(".")[2] in parameters:
+                continue
+            # A path that the program has set is sent. Any other may follow `__file__` to another folder.
+            if issubclass(type(value), PurePath):
                 continue
             digests[label].add(digest_value(value, code.is_users_class))
             # A module gains submodules when they are imported, and helpers when pytest rewrites it.

@@ -143,16 +143,22 @@ def test_an_editable_install_does_not_hide_data_that_were_sent(url, script, inst
     assert table["mean"].to_pylist() == [13]
 
 
-@pytest.mark.parametrize("label", ["far_model.FACTOR", "far_measures.SCALE"])
-def test_ignored_differences_keep_their_rows_only_for_workers(url, script, label, caplog):
-    study = script(f"import far_measures, far_model\n{label} = 3\n")
+def test_workers_get_what_the_script_has_set_but_keep_their_own_paths(url, script, caplog):
+    Path("project/far_place.py").write_text("from pathlib import Path\nHERE = Path(__file__).parent\nK = 1\n")
+    is_own = "far_place.HERE != far_place.Path(config.rules['folder'])"
+    study = script("import far_place\nfar_place.K = 3\n" + AGENT.format(f"far_place.K * ({is_own})"))
+    table = sweep(study.agent, rules={"folder": str(study.far_place.HERE)}, workers=url)
+    assert table["mean"].to_pylist() == [3]
+    assert "another value" not in caplog.text
+
+
+def test_rows_with_an_ignored_difference_do_not_reach_a_later_sweep(url, script, caplog):
+    study = script("import far_measures, far_model\nfar_measures.SCALE = 3\n")
     totals = partial(sweep, study.far_model.agent, metrics=study.far_measures.total, out="study")
     # There are more runs than workers, so some run is not the first of its process.
     assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
-    assert caplog.text.count(f"{label} has another value") == 1
-    assert totals(seeds=4, workers=url)["total"].to_pylist() == [2] * 4
-    with pytest.raises(vicinal.VicinalError, match=f"lacked your script's value of {label}"):
-        totals(seeds=5)
+    assert caplog.text.count("far_measures.SCALE has another value") == 1
+    assert totals(seeds=5)["total"].to_pylist() == [6] * 5
 
 
 def test_the_notice_on_islands_comes_once(url, script, caplog):
