@@ -131,11 +131,10 @@ async def parse_and_lead(node):
 
 @pytest.mark.processes
 @pytest.mark.extended("starts processes")
-def test_a_run_in_processes_names_dropped_messages_and_a_converted_enum(caplog):
-    run(PAIR, parse_and_lead)
-    converted, dropped = sorted(list_notices(caplog), key=lambda notice: notice.name)
-    assert (converted.name, dropped.name) == ("changed-types", "dropped-messages")
-    assert "Role" in converted
+def test_a_run_in_processes_names_dropped_messages_and_keeps_an_enum(caplog):
+    result = run(PAIR, parse_and_lead)
+    assert [notice.name for notice in list_notices(caplog)] == ["dropped-messages"]
+    assert all(state["role"] is Role.LEADER for state in result.states.values())
 
 
 def test_an_agent_that_traces_its_database_sees_only_its_own_queries():

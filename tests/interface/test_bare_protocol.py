@@ -86,7 +86,7 @@ def test_an_agent_that_reads_a_missing_input_is_named(tmp_path):
 
 
 def test_a_result_that_is_not_finite_names_the_agent(tmp_path):
-    with pytest.raises(vicinal.RunFailed, match=r"(?s)(?=.*agent \(0, 0\))(?=.*returned nan)"):
+    with pytest.raises(vicinal.RunFailed, match=r"(?s)(?=.*agent \(0, 0\))(?=.*return value: got nan)"):
         run(tmp_path, agent=return_nan)
 
 
