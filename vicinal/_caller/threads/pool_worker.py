@@ -99,8 +99,9 @@ def count_usable_jobs(jobs: int) -> int:
 
 def find_pool_obstacle() -> str | None:
     """Return why this process cannot start a pool, or None if it can."""
-    # A worker of joblib would pass on a start method that only its own pool knows.
-    known_methods = (None, *multiprocessing.get_all_start_methods())
+    # A worker of joblib would pass on a start method that only its own pool knows. In that worker,
+    # `get_all_start_methods` lists it too.
+    known_methods = (None, "spawn", "fork", "forkserver")
     has_foreign_method = multiprocessing.get_start_method(allow_none=True) not in known_methods
     if multiprocessing.current_process().daemon or has_foreign_method:
         return "this process is itself a worker of a pool"
