@@ -29,7 +29,10 @@ def test_violations_are_counted_and_the_first_is_described():
 
 def test_a_report_marks_and_counts_its_findings():
     outcomes = [(1.0, ""), (2.0, ""), (None, "unclaimed"), (0.0, NOT_CHECKED), (2.0, NOT_CHECKED)]
-    report = Report("toy", tuple(Finding(f"law: {k}", n, 1.0, why) for k, (n, why) in enumerate(outcomes)))
+    findings = (
+        Finding(f"law: {k}", n, 1.0, why, _has_gap=why == NOT_CHECKED) for k, (n, why) in enumerate(outcomes)
+    )
+    report = Report("toy", tuple(findings))
     head, *lines = str(report).splitlines()
     assert "2 of 4" in head
     assert [line.split()[0] for line in lines] == ["holds", "BROKEN", "--", "--", "BROKEN"]
