@@ -15,7 +15,8 @@ from vicinal._cli.entry_point import main
 
 RUNS = sorted(HERE.glob("*/runs/*"))
 FAILED_RUNS = sorted(file.parent for file in HERE.glob("*/failed/*/result.json"))
-CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST)]
+# Checking a run of goods needs cvxpy, which `make test` does not install.
+CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name != "goods"]
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
 
