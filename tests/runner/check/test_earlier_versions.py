@@ -18,6 +18,7 @@ from vicinal._show.page.run_follower import RunFollower
 from vicinal._show.page.scene import read_scene
 from vicinal.interface import plugins
 from vicinal.interface.checks import EFFICIENCY, measured
+from vicinal.mechanisms import Allocation, DirectMechanism
 from vicinal.runner._check.run_checks import verify_run_directory
 
 # Version 0.1 stored this run of a user's mechanism. It has no view.json, and its code imports former names.
@@ -145,6 +146,25 @@ def test_a_replay_that_raises_is_excused_only_for_another_version(monkeypatch):
     verdicts = {check.name: check.verdict for check in verify_run_directory(backdate(Path("run"))).lines}
     assert (verdicts["replay"], verdicts["expected"]) == ("not checked", "pass")
     assert "fail" not in verdicts.values()
+
+
+class Joining(DirectMechanism):
+    def protocol(self, agent, bid, routes):
+        heard = yield vicinal.Say([1.0])
+        if "LATER" in os.environ:
+            return [[0.0] + theirs for theirs in heard.broadcasts.values()]  # noqa: RUF005
+        return Allocation([1.0])
+
+    def utility(self, value, allocation):
+        return value * allocation[0]
+
+
+def test_a_mechanisms_replay_that_raises_is_not_checked_for_another_version(monkeypatch):
+    vicinal.run([(0, 1)], Joining, private={0: 1.0, 1: 2.0}, lockstep=True, plot=False, out="run")
+    monkeypatch.setenv("LATER", "")
+    checks = {check.name: check for check in verify_run_directory(backdate(Path("run"))).lines}
+    assert checks["replay"].verdict == "not checked"
+    assert not any(check.verdict == "fail" for check in checks.values())
 
 
 def command(*arguments):
