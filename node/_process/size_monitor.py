@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.notice import Notice
 from vicinal.broker import topics
 from vicinal.broker._probe import BrokerProbe, describe_size_limit
 from vicinal.broker.transport import Address, BrokerError
@@ -93,4 +94,4 @@ class MessageSizeMonitor:
         if connection.losses and not finished:
             raise AgentError(f"{text}; the message is telemetry, which record.every = 0 turns off")
         self._unrecorded.update(name for _, name in sent if name.split("/")[2] == topics.TELEMETRY)
-        self._warn(f"the record will be incomplete: {text}")
+        self._warn(Notice(None, f"the record will be incomplete: {text}", case="lost-rows"))

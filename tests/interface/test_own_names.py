@@ -58,7 +58,7 @@ def test_a_sweep_with_its_own_convergence_measures_keeps_the_default_panels():
 
 def test_a_numpy_text_in_the_record_is_left_out_and_unset_keys_are_not_dumped(tmp_path):
     result = run(tmp_path / "run", record_phase)
-    assert result.numbers["not_recorded"] == {"phase": "a value of type str_"}
+    assert result.numbers["not_recorded"] == {"phase": "str_"}
     mechanism = load_scenario(Path(result.run_dir, "resolved.json")).spec.mechanism
     assert mechanism.model_dump().keys() == {"name", "function", "rules", "native", "keep_arrays"}
 

@@ -21,9 +21,16 @@ MAY_READ_WORDS = {
     "broker/aiomqtt_client.py": "the message is paho's",
     "node/_async/conditions.py": "the message is pytest's",
     "vicinal/runner/_pytest_plugin/pytest_unchecked.py": "the line is the user's",
-    "vicinal/_results/record/run_files/stored_notices.py": "earlier versions have stored only the text",
+    "vicinal/_results/record/run_files/earlier_words.py": "earlier versions have stored only the text",
     "vicinal/mechanisms/convex/mechanism.py": "version 0.20 has stored only the text",
-    "vicinal/runner/_async_runs/broken_condition.py": "a run stores a condition's flaw as text",
+    "vicinal/_standing/service/comparison.py": "the words are part of the ledgers' format",
+    "vicinal/runner/_async_runs/broken_condition.py": "it only chooses between a colon and a blank",
+    "vicinal/_explore/mqtt/broker.py": "it is a key in a store",
+    "vicinal/_standing/files/input_table.py": "it is a key of the network's file",
+    "vicinal/_show/figures/figure.py": "it is a label that is never shown",
+    "vicinal/_cli/deviate_command.py": "argparse formats the usage and the help by one method",
+    "vicinal/runner/_launch/faults/killable_broker.py": "it is a command line",
+    "vicinal/_show/figures/glyphs.py": "it is the name of a font",
     "vicinal/mechanisms/testing/report.py": "it is the name of a check",
     "vicinal/_show/result_table.py": "it is the heading of a column",
     "topologies/_graphs/agent_names.py": "it edits the sentence",
@@ -54,17 +61,30 @@ def uses_graph_attributes(tree):
     return False
 
 
-def list_sought_texts(tree):
-    """Yield the literals that code looks for within another text."""
+def list_literals(node):
+    return [x for x in ast.walk(node) if isinstance(x, ast.Constant) and isinstance(x.value, str)]
+
+
+def collect_constants(tree):
+    """Return the name of each constant of a module that is a text -> its literals."""
+    constants = {}
+    for node in tree.body:
+        match node:
+            case ast.Assign(targets=[ast.Name(id=name)], value=ast.Constant() | ast.JoinedStr()):
+                constants[name] = list_literals(node.value)
+    return constants
+
+
+def list_sought_texts(tree, constants):
+    """Yield the literals that code looks for within another text, also by the name of a constant."""
     for node in ast.walk(tree):
         match node:
             case ast.Compare(left=sought, ops=[ast.In() | ast.NotIn()]):
-                pass
+                yield from list_literals(sought)  # a constant here is the key of a dict
             case ast.Call(func=ast.Attribute(attr="startswith" | "endswith" | "search"), args=[sought, *_]):
-                pass
-            case _:
-                continue
-        yield from (x for x in ast.walk(sought) if isinstance(x, ast.Constant) and isinstance(x.value, str))
+                yield from list_literals(sought)
+                names = (x.id for x in ast.walk(sought) if isinstance(x, ast.Name))
+                yield from (x for name in names for x in constants.get(name, ()))
 
 
 def find_decisions_by_wording(trees):
@@ -72,10 +92,15 @@ def find_decisions_by_wording(trees):
 
     That leaves out the messages of Python and of libraries, which often have nothing else to go by.
     """
+    constants = {file: collect_constants(tree) for file, tree in trees.items()}
+    shared = {name: x for own in constants.values() for name, x in own.items() if not name.startswith("_")}
     sought = {
-        file: [x for x in list_sought_texts(tree) if _PROSE.search(x.value)] for file, tree in trees.items()
+        file: [x for x in list_sought_texts(tree, shared | constants[file]) if _PROSE.search(x.value)]
+        for file, tree in trees.items()
     }
-    unwritten = {x for literals in sought.values() for x in literals}
+    # A constant may be both sought and written, so only a literal in the search itself is left out.
+    named = {x for own in constants.values() for literals in own.values() for x in literals}
+    unwritten = {x for literals in sought.values() for x in literals} - named
     written = []
     for tree in trees.values():
         for node in ast.walk(tree):  # a statement comes before its parts
@@ -115,3 +140,8 @@ def test_a_decision_by_our_own_wording_is_found(test):
     reader, writer = ast.parse(f"if {test}: pass"), ast.parse('error = f"too few agents: {count}"')
     assert find_decisions_by_wording({"reader": reader, "writer": writer}) == {"reader": ["too few"]}
     assert find_decisions_by_wording({"reader": reader}) == {}
+
+
+def test_a_decision_by_a_constant_of_another_module_is_found():
+    trees = {"reader": ast.parse("text.endswith(TOO_FEW)"), "writer": ast.parse('TOO_FEW = "too few"')}
+    assert find_decisions_by_wording(trees) == {"reader": ["too few"]}

@@ -198,6 +198,8 @@ def _explain_mismatch(agent: str, result: Mapping[str, Any], expected: ExpectedA
     # JSON spells infinity as text, so look at the value as it was returned.
     returned = to_number_array(restore_types(load_arrays(value), result.get("value_types")))
     if returned is not None and returned.shape == target.shape and np.isinf(returned).any():
+        if target.size == 1:
+            return f"agent {agent} returned {returned.item()}; expected {target.item():.6g}"
         return f"agent {agent} returned infinity, but expected is finite"
     description = format_for_error(value) if returned is None else _describe_shape(returned)
     text = f"agent {agent} returned {description}, but expected is {_describe_shape(target)}"

@@ -34,6 +34,7 @@ class Check:
         group: the section of the result table that shows the check.
         statement: in plain words, what a pass establishes or what a ``shown`` number means. Without
             ``--details`` it replaces ``reason``, and also a passing number that is only rounding error.
+        lacks_result: whether it is not checked only because an agent took part, but reported no result.
     """
 
     name: str
@@ -45,6 +46,7 @@ class Check:
     value: str = ""
     group: str = "outcome"
     statement: str = field(default="", repr=False, compare=False)
+    lacks_result: bool = field(default=False, repr=False, compare=False, kw_only=True)
     # Whether it fails by today's rules, but is only shown, because the stored run has passed.
     _is_new_finding: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
@@ -63,6 +65,8 @@ class Check:
         for key in ("number", "tolerance"):
             if data[key] is not None and not math.isfinite(data[key]):
                 data[key] = None
+        if self.lacks_result:
+            data["lacks_result"] = True
         return data
 
     def within(self, tolerance: float) -> Check:

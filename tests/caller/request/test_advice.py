@@ -14,7 +14,7 @@ import pytest
 
 import vicinal
 from vicinal._base.spelling import choose_spelling, inherit_spelling, spell_options_as_flags
-from vicinal._caller.request.advised_keys import explain_advised_key
+from vicinal._caller.request.named_keys import explain_named_keys
 from vicinal._cli.entry_point import main
 from vicinal.errors import UserError
 from vicinal.topologies import ScenarioError
@@ -89,27 +89,25 @@ def test_a_logged_key_is_shown_in_overrides_that_work(read_terminal):
         ("it is coarse. Set stopping.tolerance = 1e-09.", '{"stopping.tolerance": 1e-09}'),
         ("it is coarse; set stopping.scale to the size that matters", '{"stopping.scale": ...}'),
         ('it is odd; set topology.columns = ["a", "b"] for those', '{"topology.columns": ["a", "b"]}'),
-        ('it is odd; add "direction" to notices.ignore', '{"notices.ignore": ["direction"]}'),
         ("it is large; set mechanism.max_message_mib = 3 or more", '{"mechanism.max_message_mib": 3}'),
         (
             'it is odd; set mechanism.primitive = "metropolis" and mechanism.accelerate = true',
             '{"mechanism.primitive": "metropolis", "mechanism.accelerate": True}',
         ),
         ("it is large; set record.agents = 1,001", '{"record.agents": ...}'),
-        ("stopping.max_rounds = 3 has no effect; remove it", None),
-        ("1 run failed; the first: stopping.max_rounds = 3 has ended it", None),
-        ('it is odd; it waits, because recovery.on_down = "wait"', None),
-        ("it is odd; the quotes depend on mechanism.prices", None),
+        ("stopping.max_rounds = 3 has no effect; remove it", '{"stopping.max_rounds": 3}'),
+        ("record.every = 5 is coarse, so perhaps record.every = 1", '{"record.every": 1}'),
+        ("it is odd; the quotes depend on mechanism.prices", '{"mechanism.prices": ...}'),
         ("it is lost; set record.parquet aside", None),
         ("it is lost; set mechanism.py aside, or set config.private = 1", None),
         ('it is long; pass overrides={"record.every": 5}', None),
     ],
 )
-def test_only_an_advised_key_of_a_scenario_is_explained(notice, overrides):
-    sentence = explain_advised_key(notice)
+def test_the_keys_of_a_scenario_are_explained_whatever_the_words(notice, overrides):
+    sentence = explain_named_keys(notice)
     assert (sentence.partition("overrides=")[2] if sentence else None) == overrides
     with spell_options_as_flags():
-        assert explain_advised_key(notice) == ""
+        assert explain_named_keys(notice) == ""
 
 
 def test_a_handler_gets_the_text_of_the_result(caplog):

@@ -142,7 +142,10 @@ def test_the_verdict_names_a_missing_result_in_words_that_fail_no_strict_test(tm
     result = subject.run([crash("a4", in_last_round(subject))], out=tmp_path / "run")
     verdict = summarise_verdict(result)
     assert str(verdict) == "finished, not checked (efficiency: a4 took part but reported no result)"
-    assert summarise_stored_verdict(json.loads((tmp_path / "run" / "result.json").read_text())) == verdict
+    stored = json.loads((tmp_path / "run" / "result.json").read_text())
+    assert summarise_stored_verdict(stored) == verdict
+    assert [check.pop("lacks_result") for check in stored["laws"] if "lacks_result" in check] == [True]
+    assert summarise_stored_verdict(stored) == verdict  # as version 0.21 has stored it
     assert result.optimal_allocation == {"a1": [0.0], "a2": [0.0], "a3": [0.0]}  # a4 has rightly won
 
 

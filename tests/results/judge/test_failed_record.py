@@ -12,7 +12,7 @@ from vicinal._cli.entry_point import main
 from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal._results.record.measurements.parquet import ChunkWriter, RecordError
 from vicinal._results.record.recording import lockstep_recorder
-from vicinal._results.record.run_files.stored_notices import read_stored_notice
+from vicinal._results.record.run_files.earlier_words import recognise_case
 from vicinal.interface._run_data.record import select_rows
 from vicinal.runner._check.run_checks import check_stop_round, verify_run_directory
 
@@ -130,7 +130,7 @@ def test_agents_whose_rows_end_in_different_rounds_have_still_stopped_together()
     ],
 )
 def test_the_notices_of_version_0_19_tell_whether_the_record_has_failed(text, has_failed):
-    assert (read_stored_notice(text).case == "failed-record") == has_failed
+    assert (recognise_case(text) == "failed-record") == has_failed
 
 
 @pytest.mark.extended("draws a figure")

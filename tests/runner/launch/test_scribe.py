@@ -12,7 +12,7 @@ from tests.runner.launch import table
 from vicinal._base.notice import name_of
 from vicinal._results.record.recording.failed_record import has_failed_record
 from vicinal._results.record.recording.recorder_process import RecorderProcess
-from vicinal._results.record.run_files.stored_notices import restore_cases
+from vicinal._results.record.run_files.stored_notices import read_stored_notices
 from vicinal.broker.access import recorder_grant
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address
@@ -129,4 +129,4 @@ async def test_recorder_that_cannot_write_gives_a_notice_that_a_stored_run_keeps
     # Without a name, it still fails a strict run that ignores the missing last batch of a dead agent.
     assert [name_of(notice) for notice in warnings] == [None]
     assert has_failed_record(warnings)
-    assert has_failed_record(restore_cases(list(map(str, warnings))))
+    assert has_failed_record(read_stored_notices({"notices": list(map(str, warnings))}))

@@ -249,7 +249,7 @@ def check_size_limits(
         # Only warn in the other modes. There the recorder is a separate process that drops oversized
         # measurements, so the run can continue.
         if warn is not None:
-            warn(Notice("doubtful-record", f"the record will be incomplete: {text}"))
+            warn(Notice("doubtful-record", f"the record will be incomplete: {text}", case="lost-rows"))
     warning, loading = None, _sizes.estimate_loaded_memory(_count_shared_tables_once(size, requested.mode))
     for limit in _sizes.read_memory_limits(estimate.expected):
         least = estimate.least_per_process if limit.per_process else estimate.least

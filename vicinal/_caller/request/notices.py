@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice, case_of, name_of, reword
-from vicinal._caller.request.advised_keys import explain_advised_key
 from vicinal._caller.request.ignored_in_test import IGNORED_NOTICES
+from vicinal._caller.request.named_keys import explain_named_keys
 
 if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
@@ -25,13 +25,13 @@ def log_notice(text: str) -> None:
     """Give a notice as a warning of the logger ``vicinal``.
 
     A handler gets the very text of ``result.notices``, since programs compare the two. Without one, the
-    notice goes to the terminal, and also shows where an advised key goes, and its name.
+    notice goes to the terminal, and also shows where its keys go, and its name.
     """
     logger = logging.getLogger("vicinal")
     if logger.hasHandlers():
         logger.warning("%s", text)
         return
-    ending = f". {sentence}" if (sentence := explain_advised_key(text)) else ""
+    ending = f". {sentence}" if (sentence := explain_named_keys(text)) else ""
     if name := name_of(text):
         ending += f" [{name}]"
     logger.warning("%s%s", text, ending)

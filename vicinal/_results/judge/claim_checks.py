@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal._results.record.run_files.earlier_words import mark_lacking_result
 from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
 from vicinal.interface._judging.comparison import relative_error
-from vicinal.interface._judging.missing_results import describe_unheard, list_unheard, withhold_verdict
+from vicinal.interface._judging.missing_results import leave_unchecked, list_unheard, withhold_verdict
 from vicinal.interface._judging.unmet_assumptions import check_assumptions
 from vicinal.interface.checks import EFFICIENCY, FEASIBILITY, RATIONALITY, Check, measured, shown, unchecked
 from vicinal.interface.claims import KIT_CLAIMS, RUN_CLAIMS, get_claims
@@ -89,7 +90,8 @@ def list_mechanism_checks(mechanism: Mechanism, result: Result) -> list[Check]:
     """
     mechanism_checks = list(mechanism.checks(result))
     decided = {check.name for check in mechanism_checks if check.verdict in ("pass", "fail")}
-    claimed = [Check(**row) for row in result.numbers.get(CLAIM_CHECKS, ()) if row["name"] not in decided]
+    rows = map(mark_lacking_result, result.numbers.get(CLAIM_CHECKS, ()))
+    claimed = [Check(**row) for row in rows if row["name"] not in decided]
     replaced = {check.name for check in claimed}
     own = (check for check in mechanism_checks if check.name not in replaced)
     return [*claimed, *own, *check_assumptions(result.numbers)]
@@ -134,7 +136,7 @@ def _check_with_missing_results(
         return None
     if name == RATIONALITY and (check := _check_property(name, claims, outcome, tolerance)):
         return withhold_verdict(check, unheard, is_lower_bound=True)
-    return unchecked(name, describe_unheard(unheard))
+    return leave_unchecked(name, unheard)
 
 
 def _measure_welfare_loss(outcome: _Outcome) -> _Violation | str:

@@ -13,7 +13,7 @@ from vicinal._base.spelling import spell_option
 from vicinal._caller.request.notices import describe_fault, describe_forbidden_notices
 from vicinal._functions.agent_sample import count_sample, describe_sample
 from vicinal._functions.function_mechanism import BareProtocol
-from vicinal._functions.measurements import ESTIMATE, TOO_LONG
+from vicinal._functions.measurements import ESTIMATE
 from vicinal._results.judge.departures import describe_new_start
 from vicinal._results.judge.final_strategies import keep_strategies
 from vicinal._results.judge.finite_numbers import describe_not_finite_number
@@ -33,6 +33,7 @@ from vicinal.node.protocol._measuring.evidence import (
     describe_gap,
 )
 from vicinal.node.protocol._measuring.long_estimate import HOW_TO_RECORD
+from vicinal.node.protocol._measuring.measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.topologies._loading.own_code_notices import describe_passed_round_limit
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
     from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
-_TEXT_DESCRIPTIONS = ("a value of type str", "a value of type str_")  # Python's texts, and NumPy's
+_TEXT_TYPES = ("str", "str_")  # Python's texts, and NumPy's
 
 
 def conclude_run(
@@ -122,20 +123,25 @@ def _describe_omitted_measurements(loaded: LoadedScenario, result: Result) -> It
     of_agents = result.numbers.get("not_recorded", {})
     if of_agents and result.run_dir is not None:
         traced = list_traced_names(Path(result.run_dir)) - {ESTIMATE}
-        of_agents = {name: x for name, x in of_agents.items() if name not in traced or x.endswith(TOO_LONG)}
-    for name, description in (of_agents | result.numbers.get("world_not_recorded", {})).items():
-        if name not in of_agents and not description.endswith(TOO_LONG):
+        of_agents = {name: x for name, x in of_agents.items() if name not in traced or isinstance(x, int)}
+    for name, omitted in (of_agents | result.numbers.get("world_not_recorded", {})).items():
+        is_too_long = isinstance(omitted, int)
+        if name not in of_agents and not is_too_long:
             advice = "a world can record a number or an array"
         elif name == ESTIMATE and "error" in result.numbers:
             advice = "only the return value is judged"
-        elif name != ESTIMATE and description in _TEXT_DESCRIPTIONS and not loaded.spec.record.trace:
+        elif name != ESTIMATE and omitted in _TEXT_TYPES and not loaded.spec.record.trace:
             advice = (
                 f"record a number, or keep texts for the page of a run with {spell_option('trace', True)}"
             )
         else:
             advice = "record a number, such as a norm"
-        if name == ESTIMATE and description.endswith(TOO_LONG):
+        if name == ESTIMATE and is_too_long:
             advice += f"; {HOW_TO_RECORD}"
+        if is_too_long:
+            description = f"{omitted:,} entries, more than {MAX_RECORDED_ENTRIES:,}"
+        else:
+            description = f"a value of type {omitted}"
         text = f"record[{name!r}] was left out, because it held {description}; {advice}"
         yield Notice("doubtful-record", text)
 

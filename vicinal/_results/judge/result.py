@@ -56,7 +56,12 @@ from vicinal._results.judge.world_report import read_world_numbers, set_world_as
 from vicinal._results.record.measurements.costs import has_costs, read_total_costs
 from vicinal._results.record.run_files.history_file import read_history_if_kept
 from vicinal._results.record.run_files.stored_arrays import explain_array_errors
-from vicinal._results.record.run_files.stored_notices import restore_cases
+from vicinal._results.record.run_files.stored_notices import (
+    NOTICE_CASES_KEY,
+    get_notices_key,
+    read_stored_notices,
+    store_cases,
+)
 from vicinal.errors import UserError
 from vicinal.interface import plugins
 from vicinal.interface._declarations.overrides import is_outdated
@@ -536,6 +541,7 @@ class Result(RunStatistics):
         del data["nodes"], data["_family"]  # these fields may hold objects that JSON cannot represent
         del data["_carrier"], data["_stored_verdict"]
         data |= {key: data[name] for name, key in _DISPLACEABLE.items() if name in numbers}
+        data |= store_cases(self.notices)
         checks = [check.as_dict() for check in self.checks]
         verdict = self.verdict
         return {**data, **numbers, "kept_promise": verdict in PASSES, "verdict": verdict, "laws": checks}
@@ -821,7 +827,7 @@ def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -
             _component_from_json(path, component_data) for component_data in arguments["components"]
         ]
     # Drop the keys of result.json that are not fields of Result.
-    for key in ("finished", "component_size", "kept_promise", "verdict", "laws"):
+    for key in ("finished", "component_size", "kept_promise", "verdict", "laws", NOTICE_CASES_KEY):
         arguments.pop(key, None)
     # Version 0.1 wrote neither of these fields, so a single one in the file is a mechanism's metric.
     if "presentation" in arguments and "notices" not in arguments:
@@ -834,9 +840,8 @@ def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -
     if loaded._runs_function:
         with explain_array_errors():
             arguments["values"] = bind_to_folder(arguments.get("values", {}), path.parent)
-    key = "run_notices" if "run_notices" in arguments else "notices"
-    if isinstance(arguments.get(key), list):
-        arguments[key] = restore_cases(arguments[key])
+    if notices := read_stored_notices(data):
+        arguments[get_notices_key(data)] = notices
     result = Result.made(**arguments)
     return replace(result, numbers=index_numbers(result.numbers, loaded), nodes=loaded.nodes)
 

@@ -24,7 +24,7 @@ from vicinal._results.record.run_files.stored_code import (
     load_for_display,
     load_with_code,
 )
-from vicinal._results.record.run_files.stored_notices import restore_cases
+from vicinal._results.record.run_files.stored_notices import read_stored_notices
 from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
 
@@ -56,8 +56,7 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     _limits.require_within_limits(
         loaded, _limits.ExecutionMode("check", rows=count_rows(record.list_record_files(directory)))
     )
-    notices = result.get("run_notices", result.get("notices"))  # a mechanism may have taken the usual key
-    may_lack_record = isinstance(notices, list) and has_failed_record(restore_cases(notices))
+    may_lack_record = has_failed_record(read_stored_notices(result))
     recorded = _read_record(directory, loaded, may_lack_record)
     departed = _read_departures(directory, result)
     may_lose = bool(departed) or loaded.spec.recovery.on_down == "continue"

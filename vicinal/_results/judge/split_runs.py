@@ -12,7 +12,6 @@ import numpy as np
 from vicinal._results.judge.components import components_from_reports
 from vicinal.errors import RunFailed
 from vicinal.interface._agents.members_share import scale_rules_to_component
-from vicinal.interface._judging.missing_results import is_about_unheard
 from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 if TYPE_CHECKING:
@@ -197,6 +196,6 @@ def _overrules(of_whole: Check, of_components: Iterable[Check]) -> bool:
     """Return whether a check of the whole network replaces the components' checks of the same name."""
     if of_whole.verdict == "shown":
         return True
-    if of_whole.verdict == "not checked" and not is_about_unheard(of_whole.reason):
+    if of_whole.verdict == "not checked" and not of_whole.lacks_result:
         return False  # slow checks are made only on the components
     return _SEVERITY.index(of_whole.verdict) > max(_SEVERITY.index(check.verdict) for check in of_components)

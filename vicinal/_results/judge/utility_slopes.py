@@ -7,6 +7,7 @@ import math
 from collections.abc import Mapping
 from typing import Any
 
+from vicinal._results.record.run_files.earlier_words import recognise_flat_slope
 from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.node.protocol._rules.utility_tables import MOST, find_scalar_utility, negate_utility
@@ -49,6 +50,7 @@ def measure_utility_slopes(private: Mapping[str, Any], allocation: Mapping[str, 
                 cause = _FLAT_IN_MARKET
             worst["error"] = error
             worst["cause"] = f"the slope of agent {agent} at x = {allocation[agent][0]:.6g} {cause}"
+            worst["is_flat"] = lost > wrong
     return worst
 
 
@@ -77,7 +79,7 @@ def check_utility_slopes(worst: Mapping[str, Any], *, is_final: bool) -> Check:
 
     reason = f"largest relative error of a slope, by the values of {worst['agents']} utilities"
     flaw = worst["cause"] if worst["error"] > SLOPE_ACCURACY else None
-    if flaw and not is_final and flaw.endswith((_FLAT, _FLAT_IN_MARKET)):
+    if flaw and not is_final and worst.get("is_flat", recognise_flat_slope(flaw)):
         return unchecked("slopes", "the run has ended before its amounts were final")
     statement = "the slopes agree with the utilities' values"
     return measured("slopes", worst["error"], SLOPE_ACCURACY, reason, flaw, statement=statement)

@@ -3,7 +3,6 @@
 ``Result.passed`` only says that nothing failed. The wording also says whether anything was checked.
 """
 
-import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
@@ -12,9 +11,9 @@ from vicinal._base.notice import case_of, with_name
 from vicinal._base.spelling import format_count
 from vicinal._functions.result_keys import EXPECTED_CHECK, describe_wrong_value
 from vicinal._results.judge.stored_verdict import UNCHECKED, read_stored_verdict
-from vicinal._results.record.run_files.stored_notices import restore_cases
+from vicinal._results.record.run_files.earlier_words import mark_lacking_result
+from vicinal._results.record.run_files.stored_notices import read_stored_notices
 from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
-from vicinal.interface._judging.missing_results import is_about_unheard
 from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._measuring.evidence import GAPS_KEY, NOT_CHECKED, describe_gap
 from vicinal.topologies._graphs.agent_names import name_agents_in
@@ -30,7 +29,6 @@ ROUND_LIMIT = "round_limit"
 # The check that fails if a notice shows a fault, or ``notices.strict`` forbids it.
 NOTICES_CHECK = "notices"
 
-_RETURNED_INFINITY = re.compile(r"agent (\S+) returned infinity, but expected is finite")
 _HEADLINES: Mapping[VerdictState, str] = {
     "kept": "passed",
     "partial": "passed, but partly not checked",
@@ -64,8 +62,13 @@ class VerdictSummary:
         """Whether the run counts as passed, although it was not fully checked."""
         return self.state in ("partial", "unchecked")
 
+    @property
+    def has_gap(self) -> bool:
+        """Whether a run that counts as passed lacks a check that the user has asked for."""
+        return self.is_inconclusive and bool(self.details) and not self.lacks_only_results
+
     def __str__(self) -> str:
-        if self.lacks_only_results:  # sweeps store this text, and would read "not checked: " as a gap
+        if self.lacks_only_results:
             return f"{self.headline} ({self.details})"
         return f"{self.headline}: {self.details}" if self.details else self.headline
 
@@ -84,9 +87,8 @@ def summarise_stored_verdict(stored: Mapping[str, Any]) -> VerdictSummary:
         return VerdictSummary("broken", verdict.text)
     if "laws" not in stored:
         return VerdictSummary("kept")
-    notices = stored.get("run_notices", stored.get("notices"))
-    gaps = _list_gaps_in_notices(restore_cases(notices) if isinstance(notices, list) else ())
-    return _summarise_pass(stored["laws"], gaps)
+    checks = [mark_lacking_result(check) for check in stored["laws"]]
+    return _summarise_pass(checks, _list_gaps_in_notices(read_stored_notices(stored)))
 
 
 def is_infeasible(result: Result) -> bool:
@@ -146,18 +148,10 @@ def describe_round_limit(limit: int) -> str:
 def contrast_values(numbers: Mapping[str, Any], nodes: Mapping[str, Hashable]) -> str:
     """Return "agent A returned X instead of Y" for a wrong answer, or "" if the numbers lack the values."""
     if isinstance(mismatch := numbers.get("mismatch"), str):
-        text = _add_finite_target(mismatch, numbers)
+        text = mismatch
     else:
         text = describe_wrong_value(numbers).removeprefix("; ")
     return name_agents_in(" instead of ".join(text.rsplit("; expected ", 1)), nodes)
-
-
-def _add_finite_target(mismatch: str, numbers: Mapping[str, Any]) -> str:
-    """Give the expected number of an agent that has returned infinity, if that is a single one."""
-    match = _RETURNED_INFINITY.fullmatch(mismatch)
-    if match and isinstance(target := numbers.get("expected", {}).get(match[1]), float):
-        return f"agent {match[1]} returned {numbers['values'][match[1]]}; expected {target:.6g}"
-    return mismatch
 
 
 def list_gap_notices(result: Result) -> list[str]:
@@ -173,9 +167,7 @@ def _list_gaps(result: Result) -> list[str]:
     if not result.passed:
         return []
     undecided = [
-        check
-        for check in result.checks
-        if check.verdict == "not checked" and not is_about_unheard(check.reason)
+        check for check in result.checks if check.verdict == "not checked" and not check.lacks_result
     ]
     gaps = [f"{check.name}: {check.reason}" for check in undecided if _is_requested(check, result)]
     return [*gaps, *result.numbers.get(GAPS_KEY, ())]
@@ -196,7 +188,7 @@ def _list_gaps_in_notices(notices: Iterable[str]) -> list[str]:
 
 def _describe_withheld_verdicts(checks: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return one text that names the checks which lack an agent's result, or none if there are none."""
-    withheld = [check for check in checks if is_about_unheard(check.get("reason", ""))]
+    withheld = [check for check in checks if check.get("lacks_result")]
     names = ", ".join(check["name"] for check in withheld)
     return [f"{names}: {withheld[0]['reason']}"] if withheld else []
 

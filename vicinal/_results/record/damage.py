@@ -2,13 +2,13 @@
 
 from typing import TYPE_CHECKING
 
-from vicinal._base.notice import reword
+from vicinal._base.notice import Notice, case_of
 from vicinal._caller.request.notices import is_ignored
 from vicinal._results.record.measurements.costs import COSTS_FILE, has_costs
 from vicinal._results.record.measurements.parquet import list_record_files
 from vicinal._results.record.run_files.directory import is_written_before, read_json_object, read_meta
 from vicinal._results.record.run_files.stored_code import load_for_display
-from vicinal._results.record.run_files.stored_notices import find_notice_of_gap
+from vicinal._results.record.run_files.stored_notices import read_stored_notices
 from vicinal.errors import UserError
 
 if TYPE_CHECKING:
@@ -39,13 +39,16 @@ def describe_incomplete_record(directory: Path) -> str | None:
     if not (directory / "result.json").is_file():
         return None
     try:
-        notices = read_json_object(directory / "result.json").get("notices")
+        notices = read_stored_notices(read_json_object(directory / "result.json"))
     except UserError:  # the record can be read without it, and whoever needs the result reports the damage
-        notices = None
-    gap = find_notice_of_gap(notices) if isinstance(notices, list) else None
-    if gap is None or is_ignored(load_for_display(directory), gap):
-        return describe_missing_record(directory)
-    return reword(gap, f"{directory} has an incomplete record; the run reported: {gap}")
+        notices = []
+    for cause in notices:
+        if (case := case_of(cause)) in ("failed-record", "lost-rows"):
+            text = f"{directory} has an incomplete record; the run reported: {cause}"
+            notice = Notice("incomplete-record", text, case)
+            if not is_ignored(load_for_display(directory), notice):
+                return notice
+    return describe_missing_record(directory)
 
 
 def describe_missing_record(directory: Path, loaded: LoadedScenario | None = None) -> str | None:

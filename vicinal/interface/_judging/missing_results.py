@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 
 type _ListChecks[Run] = Callable[[Run], Iterator[Check]]
 
-_NO_RESULT = " took part but reported no result"
-
 
 def list_unheard(components: Iterable[Component]) -> list[str]:
     """Return the agents that took part in computing a result, but did not report theirs."""
@@ -29,12 +27,12 @@ def list_unheard(components: Iterable[Component]) -> list[str]:
 
 def describe_unheard(unheard: Sequence[str]) -> str:
     """Return the reason why a check that needs the results of these agents has no verdict."""
-    return format_name_list(unheard) + _NO_RESULT
+    return f"{format_name_list(unheard)} took part but reported no result"
 
 
-def is_about_unheard(reason: str) -> bool:
-    """Return whether a check's reason comes from ``describe_unheard``."""
-    return reason.endswith(_NO_RESULT)
+def leave_unchecked(name: str, unheard: Sequence[str]) -> Check:
+    """Return a check that has no verdict, because it needs the results of these agents."""
+    return replace(unchecked(name, describe_unheard(unheard)), lacks_result=True)
 
 
 def withhold_verdict(check: Check, unheard: Sequence[str], *, is_lower_bound: bool) -> Check:
@@ -44,7 +42,7 @@ def withhold_verdict(check: Check, unheard: Sequence[str], *, is_lower_bound: bo
         is_lower_bound: whether the missing results could only make a violation larger. A failure then stands.
     """
     if unheard and (check.verdict == "pass" or (check.verdict == "fail" and not is_lower_bound)):
-        return replace(unchecked(check.name, describe_unheard(unheard)), group=check.group)
+        return replace(leave_unchecked(check.name, unheard), group=check.group)
     return check
 
 
@@ -73,8 +71,7 @@ def needs_all_results[Run: JudgedRun](
                 else:
                     yield check
             if unheard:
-                reason = describe_unheard(unheard)
-                yield from (unchecked(name, reason) for name in skipped if name not in listed)
+                yield from (leave_unchecked(name, unheard) for name in skipped if name not in listed)
 
         return list_decidable_checks
 

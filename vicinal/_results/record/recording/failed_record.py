@@ -8,7 +8,7 @@ FAILED_RECORD_REASON = "writing the record has failed"
 
 
 def describe_failed_record(text: str, name: str | None = "incomplete-record") -> Notice:
-    """Return a text as the notice of such a failure. ``read_stored_notice`` must recognise its words."""
+    """Return a text as the notice of such a failure."""
     return Notice(name, text, case="failed-record")
 
 

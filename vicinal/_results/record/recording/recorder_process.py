@@ -173,7 +173,7 @@ class RecorderProcess:
         if agents_have_begun and (missing := self._closed.get("missing")):
             names = format_name_list(missing)
             text = f"the record is incomplete: the last batch of {names} did not arrive"
-            self._warn(Notice("incomplete-record", text))
+            self._warn(Notice("incomplete-record", text, case="lost-rows"))
         if lost := self._closed.get("lost"):
             names = format_name_list(list(lost))
             text = (

@@ -1,39 +1,31 @@
-"""Read notices from ``result.json`` and from the rows of a sweep, which hold their texts but not their cases.
+"""Store the cases of a run's notices in ``result.json``, beside their texts, and read them again."""
 
-If a notice that is recognised here is reworded, add the new words and keep the old.
-"""
-
-import re
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from vicinal._base.notice import Notice, NoticeCase
+from vicinal._base.notice import Notice, case_of
+from vicinal._results.record.run_files.earlier_words import recognise_case
 
-_FAILED_RECORD = re.compile(
-    r"the recorder (failed|ended with code|did not end|never became ready)"
-    r"|the record is incomplete: .*; (the run goes on unrecorded|buffers overflowed)",
-    re.DOTALL,
-)
-_LOST_ROWS = re.compile(r"the record (is|will be) incomplete")
+# The key that lists the case of each notice, or None. It is absent if the run has no notices.
+NOTICE_CASES_KEY = "notice_cases"
 
 
-def read_stored_notice(text: str, name: str | None = None) -> Notice:
-    """Return a stored text as a notice with its case."""
-    return Notice(name, text, _find_case(text, name))
+def store_cases(notices: Sequence[object]) -> dict[str, Any]:
+    """Return the entry of ``result.json`` for the cases of these notices."""
+    return {NOTICE_CASES_KEY: [case_of(notice) for notice in notices]} if notices else {}
 
 
-def restore_cases(notices: list[Any]) -> list[Any]:
-    """Return the notices of a ``result.json``. In version 0.1, the list could be a mechanism's metric."""
-    return [read_stored_notice(x) if isinstance(x, str) and _find_case(x, None) else x for x in notices]
+def get_notices_key(stored: Mapping[str, Any]) -> str:
+    """Return the key of the notices in a ``result.json``. A mechanism's metric may have the usual one."""
+    return "run_notices" if "run_notices" in stored else "notices"
 
 
-def find_notice_of_gap(notices: list[Any]) -> Notice | None:
-    """Return the first notice of a ``result.json`` that says that the record lacks rows, if there is one."""
-    texts = (x for x in notices if isinstance(x, str) and (_FAILED_RECORD.match(x) or _LOST_ROWS.match(x)))
-    return next((read_stored_notice(text, "incomplete-record") for text in texts), None)
-
-
-def _find_case(text: str, name: str | None) -> NoticeCase | None:
-    # In a row's verdict, the gaps follow a headline such as "passed, but partly not checked".
-    if text.startswith("not checked: ") or (name == "not-checked" and "not checked: " in text):
-        return "gap"
-    return "failed-record" if _FAILED_RECORD.match(text) else None
+def read_stored_notices(stored: Mapping[str, Any]) -> list[Any]:
+    """Return the notices of a ``result.json`` with their cases. In version 0.1, they could be a metric."""
+    texts = stored.get(get_notices_key(stored))
+    if not isinstance(texts, list):
+        return []
+    cases = stored.get(NOTICE_CASES_KEY)
+    if not (isinstance(cases, list) and len(cases) == len(texts)):
+        cases = [recognise_case(text) for text in texts]
+    return [Notice(None, text, case) if case else text for text, case in zip(texts, cases, strict=True)]

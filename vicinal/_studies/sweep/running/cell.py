@@ -23,7 +23,6 @@ from vicinal._functions.function_mechanism import BareProtocol
 from vicinal._results.judge.verdict_summary import summarise_verdict
 from vicinal._results.record.recording.temporary_record import open_temporary_record
 from vicinal._results.record.run_files.directory import keep_path_valid
-from vicinal._results.record.run_files.stored_notices import read_stored_notice
 from vicinal._studies.sweep.options import (
     CURVE_ERROR,
     EXPECTED_COLUMN,
@@ -44,7 +43,6 @@ from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal.errors import Interrupted, RunFailed, UserError
 from vicinal.node._user_code.imports import import_object
 from vicinal.node._values.own_graph import READS
-from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
@@ -62,6 +60,8 @@ RESULT_COLUMNS = (
 )
 # The key of a row that holds the text of its verdict if the run was not fully checked. It is no column.
 INCONCLUSIVE_KEY = "inconclusive verdict"
+# The key of such a row that holds "gap" if the user had asked for what was not checked, or else None.
+VERDICT_CASE_KEY = "case of the verdict"
 # The key under which rows of version 0.20 and earlier word their failure a second time. It is no column.
 PRINTED_VERDICT_KEY = "printed verdict"
 # The key of a row that holds what ``collect_convergence_notices`` returns, if anything. It is no column.
@@ -240,6 +240,7 @@ def _enter_verdict(row: MetricsRow, loaded: LoadedScenario, result: Result) -> N
         row[CONVERGENCE_NOTICES_KEY] = by_subject
     if (verdict := summarise_verdict(result)).is_inconclusive:
         row[INCONCLUSIVE_KEY] = str(verdict)
+        row[VERDICT_CASE_KEY] = "gap" if verdict.has_gap else None
 
 
 @contextmanager
@@ -274,8 +275,7 @@ def _keep_source_valid(source: SweepSource) -> AbstractContextManager[None]:
 def _store_notices(row: MetricsRow, notices: Sequence[str]) -> None:
     """Enter those notices in a row that it does not yet have among those on convergence."""
     on_convergence = row.get(CONVERGENCE_NOTICES_KEY, {}).values()
-    # Read back as a gap, "not checked" would fail a strict test of a sweep whose runs all pass.
-    others = [reword(x, x.replace(NOT_CHECKED, "left open: ")) for x in notices if x not in on_convergence]
+    others = [notice for notice in notices if notice not in on_convergence]
     if others:
         row[NOTICES_KEY] = list(dict.fromkeys(others))
     label_notices(row, others)
@@ -288,7 +288,7 @@ def label_notices(row: MetricsRow, notices: Sequence[str]) -> None:
 
 def list_labelled_notices(row: MetricsRow) -> list[Notice]:
     """Return the notices that ``label_notices`` has entered in a row."""
-    return [read_stored_notice(text, name) for text, name in row.get(NOTICE_NAMES_KEY, {}).items()]
+    return [Notice(name, text) for text, name in row.get(NOTICE_NAMES_KEY, {}).items()]
 
 
 def _require_whole_record(result: Result) -> None:

@@ -20,8 +20,10 @@ from vicinal._base.system.atomic_files import replace_atomically, write_file_dur
 from vicinal._base.system.portability import lock_file
 from vicinal._results.record.measurements.arrow import to_arrow_file
 from vicinal._results.record.run_files.directory import advise_writable_out
+from vicinal._results.record.run_files.earlier_words import recognise_verdict_case
 from vicinal._studies.sweep.options import CELLS_FILE, MANIFEST_FILE, RESULT_FILE
 from vicinal._studies.sweep.planning.grid import SweepCell, list_cells
+from vicinal._studies.sweep.running.cell import INCONCLUSIVE_KEY, VERDICT_CASE_KEY
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal._studies.sweep.storing.table import build_table, label_rows
 from vicinal.errors import UserError
@@ -125,6 +127,8 @@ def _read_row(stored: Mapping[str, Any]) -> MetricsRow:
     row |= {name: unpack_input(x) for name, x in row.items() if x in _PACKED_INFINITIES}
     if "kept" in row:  # up to version 0.20, a run that raised has None
         row["kept"] = bool(row["kept"])
+    if INCONCLUSIVE_KEY in row and VERDICT_CASE_KEY not in row:
+        row[VERDICT_CASE_KEY] = recognise_verdict_case(row[INCONCLUSIVE_KEY])
     return row
 
 

@@ -8,10 +8,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from vicinal._base.notice import Notice, reword
+from vicinal._base.notice import Notice
 from vicinal._base.spelling import choose_spelling, format_count, spell_option
 from vicinal._caller.request.notices import describe_forbidden_notices
-from vicinal._results.record.run_files.stored_notices import read_stored_notice
 from vicinal._studies.sweep.options import CELLS_FILE, RESULT_FILE
 from vicinal._studies.sweep.planning.grid_values import read_value
 from vicinal._studies.sweep.running.cell import (
@@ -64,8 +63,9 @@ def repeat_run_notices(
         by_opening.setdefault(find_opening(notice), []).append(notice)
     for alike in by_opening.values():
         for notice in alike[:_MAX_ALIKE_NOTICES]:
-            stored = read_stored_notice(notice, names.get(notice))
-            warn(reword(stored, f"in {counts[notice]} of {format_count(len(rows), 'run')}: {notice}"))
+            # It gets no case: a gap of a run is in its verdict too, which has a notice of its own.
+            text = f"in {counts[notice]} of {format_count(len(rows), 'run')}: {notice}"
+            warn(Notice(names.get(notice), text))
         if others := alike[_MAX_ALIKE_NOTICES:]:
             text = f"{out / CELLS_FILE} holds {format_count(len(others), 'further notice')} of that kind"
             warn(Notice(names.get(others[0]), text))

@@ -34,6 +34,7 @@ from vicinal._studies.sweep.running.cell import (
     NOTICES_KEY,
     PRINTED_VERDICT_KEY,
     STATUS_COLUMNS,
+    VERDICT_CASE_KEY,
 )
 from vicinal._studies.sweep.running.idle_rules import RETURNED_KEY
 from vicinal._studies.sweep.running.recorded_columns import COUNT_PREFIXES, CURVE_PREFIXES, is_curve_column
@@ -50,6 +51,7 @@ _NO_METRICS = (
     METHOD_COLUMN,
     *STATUS_COLUMNS,
     INCONCLUSIVE_KEY,
+    VERDICT_CASE_KEY,
     PRINTED_VERDICT_KEY,
     RETURNED_KEY,
     ATTRIBUTES_KEY,
