@@ -34,3 +34,28 @@ def test_choosing_a_flow_shows_its_whole_route(eyes, tmp_path):
     }
     assert page.get_attribute("#links .way", "d") == "M" + "L".join(map(places.get, result.routes["backup"]))
     assert eyes.complaints == []
+
+
+def test_no_name_hides_a_price_on_the_narrow_map_beside_the_details(eyes, tmp_path):
+    vicinal.run("network-abilene-18", lockstep=True, plot=False).save_page(tmp_path / "run.html")
+    page = eyes.page
+    page.set_viewport_size({"width": 1440, "height": 860})
+    eyes.open((tmp_path / "run.html").as_uri())
+    page.click(".table tbody tr:nth-child(1)")
+    eyes.until("document.querySelector('#links .way').getAttribute('d')")
+    # The map is laid out again in the frame after the details have narrowed it.
+    page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
+
+    def measure(selector):
+        return page.eval_on_selector_all(
+            selector, "all => all.map((x) => x.getBoundingClientRect().toJSON())"
+        )
+
+    def overlap(a, b):
+        return all(
+            a[low] < b[high] and b[low] < a[high] for low, high in [("left", "right"), ("top", "bottom")]
+        )
+
+    names, prices = measure("#links .place text"), measure("#links .link text")
+    assert (len(names), len(prices)) == (11, 13)
+    assert [(name, price) for name in names for price in prices if overlap(name, price)] == []

@@ -77,11 +77,15 @@ export class Network {
       set(this.lines[k].lastChild, { x: (x1 + x2) / 2, y: (y1 + y2) / 2 + 4 });
       middles.push([(x1 + x2) / 2, (y1 + y2) / 2]);
     });
-    // A name stands above its node, unless it hides a price there and none below.
+    // A name takes the first place at which it hides no price: above its node, below it, or shifted to a side.
     this.spots.forEach(({ lastChild: name }, k) => {
-      const reach = (name.getComputedTextLength() + PRICE_WIDTH) / 2;
-      const hides = (y) => middles.some((middle) => Math.abs(middle[0] - at[k][0]) < reach && Math.abs(middle[1] - y) < TEXT_HEIGHT);
-      set(name, { y: hides(at[k][1] - NAME_OFFSET) && !hides(at[k][1] + NAME_OFFSET) ? NAME_OFFSET + 4 : 4 - NAME_OFFSET });
+      const half = name.getComputedTextLength() / 2;
+      const shifts = [0, half, -half].filter((x) => x === 0 || (at[k][0] + 2 * x >= 0 && at[k][0] + 2 * x <= width));
+      const places = shifts.flatMap((x) => [[x, -NAME_OFFSET], [x, NAME_OFFSET]]);
+      const hides = ([x, y], middle) =>
+        Math.abs(middle[0] - at[k][0] - x) < half + PRICE_WIDTH / 2 && Math.abs(middle[1] - at[k][1] - y) < TEXT_HEIGHT;
+      const [x, y] = places.find((place) => !middles.some((middle) => hides(place, middle))) ?? places[0];
+      set(name, { x, y: y + 4 });
     });
   }
 
