@@ -11,9 +11,10 @@ from vicinal._results.record.damage import describe_incomplete_record, require_o
 from vicinal._results.record.measurements import parquet
 from vicinal._results.record.measurements.start_rows import START_FILE, read_start_rows
 from vicinal._results.record.run_files.directory import read_json_object, read_meta
-from vicinal._results.record.run_files.stored_view import VIEW_FILE
 from vicinal.interface._run_data.record import concatenate_records, sort_rows
-from vicinal.node.protocol._rules.async_rules import has_async_agents
+from vicinal.interface.plugins import names_async_agents
+from vicinal.topologies._sections.key_paths import look_up
+from vicinal.topologies.model import DEFAULT_TICK_SECONDS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -36,17 +37,20 @@ def read_record_columns(
     require_own_record(directory, record)
     if notice := describe_incomplete_record(directory):
         log_notice(notice)
-    view = directory / VIEW_FILE
-    rules = read_json_object(view).get("rules", {}) if view.is_file() else {}
-    has_start_in_chunks = rules.get("mechanism") == "protocol" and not (directory / "result.json").is_file()
+    # Loading the scenario would build its graph and inputs, only to tell the kind of agents.
+    resolved = directory / "resolved.json"
+    sections = read_json_object(resolved) if resolved.is_file() else {}
+    mechanism = look_up(sections, ("mechanism", "name"))
+    has_start_in_chunks = mechanism == "protocol" and not (directory / "result.json").is_file()
     if start and (has_start_in_chunks or (directory / START_FILE).is_file()):
         record = sort_rows(concatenate_records([read_start_rows(directory), record]))
     elif start:
         text = "start=True adds no rows, because only a run of your own function in rounds keeps its start"
         log_notice(Notice("unused-input", text))
     position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
-    if has_async_agents(rules):
-        position = {"seconds": np.round(record.round * rules["tick"], 9)}
+    if names_async_agents(mechanism):
+        tick = look_up(sections, ("synchrony", "tick")) or DEFAULT_TICK_SECONDS
+        position = {"seconds": np.round(record.round * tick, 9)}
     agents = [nodes.get(agent, agent) for agent in record.agents]
     return {
         "agent": [agents[k] for k in record.agent.tolist()],
