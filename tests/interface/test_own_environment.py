@@ -1,11 +1,13 @@
 """A user's environment class is called through ``graph`` and ``build``, whatever else it defines."""
 
+import json
 from typing import ClassVar
 
 import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Environment, Mechanism, OutcomeSpec
 from vicinal.mechanisms.apex.mechanism import ItemAllocation
 from vicinal.mechanisms.environments import Items, SharedLinks
@@ -127,3 +129,75 @@ def test_an_inherited_graph_keeps_its_labels(tmp_path):
         encoding="utf-8",
     )
     assert load_scenario(scenario).labels == {"call": "A to B", "video": "A to B"}
+
+
+class FavouredRooms(Items):
+    """It has a key of its own, and its change of the inputs must not be made twice."""
+
+    class section(Items.section):
+        kind: str
+        bonus: int
+
+    def build(self, spec, graph, folder):
+        inputs = super().build(spec, graph, folder)
+        for own in inputs.values():
+            own["scores"] = [own["scores"][0] + spec.environment.bonus, *own["scores"][1:]]
+        return inputs
+
+
+class ListedRooms(Items):
+    """It makes the inputs from a key of its own, so the inherited ``build`` alone would refuse."""
+
+    class section(Items.section):
+        kind: str
+        favourites: dict[str, int]
+
+    def build(self, spec, graph, folder):
+        scores = {i: [int(k == best) for k in range(2)] for i, best in spec.environment.favourites.items()}
+        section = spec.environment.model_copy(update={"scores": scores})
+        return super().build(spec.model_copy(update={"environment": section}), graph, folder)
+
+
+class AnyRoomAllocation(RoomAllocation):
+    environments = tuple(f"{__name__}:{name}" for name in ("Rooms", "FavouredRooms", "ListedRooms"))
+
+
+def describe_rooms(kind, **keys):
+    return {
+        "topology": {"edges": [["a", "b"]]},
+        "environment": {"kind": f"{__name__}:{kind}", **keys},
+        "mechanism": {"name": f"{__name__}:AnyRoomAllocation", "rounds": 10},
+    }
+
+
+SCORES = {"a": [1, 5, 9], "b": [3, 7, 2]}
+FLOWS = {
+    "topology": {"edges": [["a", "b"]]},
+    "environment": {
+        "kind": f"{__name__}:CopiedLinks",
+        "links": {"cable": {"capacity": 9.0, "agents": ["a", "b"]}},
+        "valuations": {"families": ["log"], "w": 10.0, "s": 1.0},
+    },
+    "mechanism": {"name": f"{__name__}:OwnUnicast"},
+}
+
+
+@pytest.mark.extended("checks a run")
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        describe_rooms("Rooms", scores=SCORES),
+        describe_rooms("FavouredRooms", scores=SCORES, bonus=3),
+        describe_rooms("ListedRooms", favourites={"a": 0, "b": 1}),
+        FLOWS,
+    ],
+    ids=lambda scenario: scenario["environment"]["kind"].partition(":")[2],
+)
+def test_the_run_of_a_subclass_is_loaded_with_its_inputs_and_passes_the_check(scenario, tmp_path, capsys):
+    assert vicinal.run(scenario, lockstep=True, out=tmp_path / "run", plot=False).passed
+    given, stored = (load_scenario(tmp_path / "run" / name) for name in ("scenario.json", "resolved.json"))
+    assert (type(stored.environment), stored.private) == (type(given.environment), given.private)
+    capsys.readouterr()
+    assert main(["check", str(tmp_path / "run"), "--json"]) == 0
+    checks = {check["name"]: check["verdict"] for check in json.loads(capsys.readouterr().out)["lines"]}
+    assert checks["stored-result"] == "pass"

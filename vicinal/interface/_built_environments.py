@@ -1,4 +1,5 @@
-"""Call an environment's ``graph`` and ``build``, or their forms that work on a whole ``BuiltGraph``.
+"""Call an environment's ``graph`` and ``build``, or their forms that work on a whole ``BuiltGraph``, and its
+``resolve``.
 
 None of this is in ``Environment``, because a user's subclass may well have helpers with these names.
 
@@ -6,12 +7,15 @@ The public hooks take and return a bare graph. A user's subclass may override on
 rest of the ``BuiltGraph``, such as the agents' names, passes that override in a context variable.
 """
 
+from collections.abc import Mapping
 from contextvars import ContextVar
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._built_graph import BuiltGraph
 from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid
+from vicinal.node._user_code.source_files import is_bundled
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -72,3 +76,33 @@ def load_inputs(
     """Return each agent's private input. The environment may replace fields of ``built``."""
     with _GIVEN_GRAPH.set(built):
         return environment.build(spec, built.graph, folder)
+
+
+def resolve_sections(
+    environment: Environment,
+    spec: Scenario,
+    built: BuiltGraph,
+    folder: Path,
+    inputs: Mapping[AgentId, PrivateInput],
+) -> dict[str, Any]:
+    """Return the sections that an environment writes out, so that loading them gives ``inputs`` again.
+
+    A bundled ``resolve`` knows only its own class, so this adds what it misses about a user's subclass.
+    """
+    own = type(environment)
+    base = next(cls for cls in own.__mro__ if issubclass(cls, Environment) and is_bundled(cls))
+    if base is own or base.resolve is Environment.resolve:
+        return environment.resolve(spec, inputs)
+    if own.resolve is base.resolve and own.build is not base.build:
+        # The subclass changes the inputs again when they are loaded, so write those before its change.
+        try:
+            with _GIVEN_GRAPH.set(replace(built)):
+                inputs = base.build(environment, spec, built.graph, folder)
+        except Invalid:  # the subclass has built the inputs from keys of its own
+            return {}
+    sections = environment.resolve(spec, inputs)
+    if "environment" not in sections:
+        return sections
+    inherited = set(base.section.model_fields)
+    added = spec.environment.model_dump(mode="json", exclude_none=True, exclude=inherited)
+    return sections | {"environment": added | sections["environment"] | {"kind": spec.environment.kind}}
