@@ -106,6 +106,20 @@ def import_object(name: str) -> Any:
         ) from None
 
 
+def explain_lost_code(*names: str) -> str | None:
+    """Return which of these ``module:name`` only another script or notebook had, or None if there is none.
+
+    A run stores the user's modules, but no other code, so whoever opens it later must do without that.
+    """
+    for name in names:
+        if name.startswith(SCRIPT_PREFIX):
+            try:
+                import_object(name)
+            except ValueError:
+                return f"{name} is in another script or notebook, and a run stores only the code of modules"
+    return None
+
+
 def _import_module(module_name: str, name: str) -> object:
     """Import the module of the object ``name``, or raise ``ValueError``."""
     if module_name in BLOCKED_IMPORTS.get():

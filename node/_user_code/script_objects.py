@@ -3,6 +3,9 @@
 Closures, partials and bound methods count as a script's code too, wherever they were made.
 """
 
+import json
+import re
+from collections.abc import Iterable
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -23,6 +26,11 @@ def find_script_path(target: object) -> str | None:
     """Return the ``__main__:name`` of an object in the current call or in ``script_objects``, or None."""
     given = [entry for entry in get_given_objects().items() if entry[0].startswith(SCRIPT_PREFIX)]
     return next((path for path, known in (*given, *list(script_objects.items())) if known is target), None)
+
+
+def find_script_names(texts: Iterable[str]) -> set[str]:
+    """Return each ``__main__:name`` in these texts of JSON or TOML."""
+    return {json.loads(name) for text in texts for name in re.findall(r'"__main__:[^"]+"', text)}
 
 
 def function_name(function: object) -> str:

@@ -80,7 +80,8 @@ def conclude_run(
         keep_strategies(result, run_reports.reports)
     for notice in result.notices:
         warn(notice)
-    if loaded._user_code_paths() and (problem := describe_not_finite_number(result.numbers)):
+    has_own_code = loaded._runs_function or loaded._user_code_paths()
+    if has_own_code and (problem := describe_not_finite_number(result.numbers)):
         if run_reports.run_dir is not None:
             raise RunFailed(problem)
         warn(problem)

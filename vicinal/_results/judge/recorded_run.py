@@ -66,6 +66,8 @@ class RecordedRun:
     _departed: frozenset[str] = field(default=frozenset(), kw_only=True)
     # Whether the recording broke down, so that ``record`` may lack any rounds.
     _has_failed_record: bool = field(default=False, kw_only=True)
+    # Why the scenario has been loaded without its code, although the code was asked for.
+    _lost_code: str | None = field(default=None, kw_only=True)
 
     @property
     def agents(self) -> tuple[str, ...]:

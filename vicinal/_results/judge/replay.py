@@ -17,6 +17,8 @@ from vicinal.interface._run_data.json_values import flatten_numbers, json_round_
 from vicinal.interface.checks import REPLAY_CHECK, measured, unchecked
 from vicinal.interface.registry import protocol_of
 from vicinal.node._arrays import references
+from vicinal.node._user_code.imports import explain_lost_code
+from vicinal.node._values.typed_json import list_packed_names
 from vicinal.node.protocol._rules.agent_code import list_agent_code
 from vicinal.node.protocol._rules.world import STEP_LENGTHS, find_world
 from vicinal.node.protocol.plain_data import to_plain_data
@@ -53,6 +55,8 @@ def check_replay(outcome: OutcomeSpec, recorded_run: RecordedRun) -> Check:
         return unchecked(REPLAY_CHECK, "an asynchronous run cannot be replayed")
     if SKIPS_REPLAY.get():
         return unchecked(REPLAY_CHECK, SKIPPED_REASON)
+    if lost := explain_lost_agents(recorded_run):
+        return unchecked(REPLAY_CHECK, lost)
     with separate_replayed_variables(recorded_run):
         try:
             replay = _replay(recorded_run)
@@ -64,6 +68,12 @@ def check_replay(outcome: OutcomeSpec, recorded_run: RecordedRun) -> Check:
             flaw = f"the replay failed: {type(error).__name__}: {error}"
             return measured(REPLAY_CHECK, 1.0, REPLAY_TOLERANCE, _REPLAY_REASON, flaw)
     return _compare_with_replay(outcome, recorded_run, replay)
+
+
+def explain_lost_agents(recorded_run: RecordedRun, *others: str) -> str | None:
+    """Return why the agents' code, the classes of their inputs or ``others`` are lost, or None."""
+    rules, private = recorded_run.rules, list(recorded_run.loaded.private.values())
+    return explain_lost_code(*list_agent_code(rules, private), *list_packed_names([rules, private]), *others)
 
 
 def separate_replayed_variables(recorded_run: RecordedRun) -> AbstractContextManager[None]:

@@ -20,7 +20,7 @@ from vicinal._results.record.run_files import final_reports
 from vicinal._results.record.run_files.directory import read_json_object, read_meta, refuse_deviation_output
 from vicinal._results.record.run_files.stored_arrays import open_stored_arrays
 from vicinal._results.record.run_files.stored_code import (
-    lacks_utility_functions,
+    explain_unloadable_code,
     load_for_display,
     load_with_code,
 )
@@ -38,7 +38,8 @@ if TYPE_CHECKING:
 def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     """Load a finished run from its directory.
 
-    With ``code=False``, use data stored with the run instead of executing the user's Python code.
+    With ``code=False``, use data stored with the run instead of executing the user's Python code. That
+    also happens if the scenario needs code that the run has not stored.
 
     Raises:
         UserError: if the directory is missing, incomplete, still being written or in an unknown format, if
@@ -46,8 +47,8 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     """
     meta = read_meta(directory)
     result = _read_result_file(directory)
-    code = code and not lacks_utility_functions(directory)
-    loaded = load_with_code(directory) if code else load_for_display(directory)
+    lost_code = explain_unloadable_code(directory) if code else None
+    loaded = load_with_code(directory) if code and not lost_code else load_for_display(directory)
     if not loaded._was_stored_with(meta.get("hash")):
         raise UserError(
             f"{directory / 'resolved.json'}: hash {loaded.hash[:12]}; expected that of meta.json, "
@@ -75,7 +76,7 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     run = str(meta.get("run"))
     mode = str(result.get("mode"))
     recorded_run = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
-    recorded_run = replace(recorded_run, _has_failed_record=may_lack_record)
+    recorded_run = replace(recorded_run, _has_failed_record=may_lack_record, _lost_code=lost_code)
     if loaded._has_async_agents or (not may_lose and nx.is_weakly_connected(loaded.graph)):
         return recorded_run
     return _split_into_components(replace(recorded_run, _departed=departed))

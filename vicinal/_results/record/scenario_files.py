@@ -2,6 +2,7 @@
 
 import json
 import os
+import sys
 import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ from vicinal._results.record.measurements.estimate_targets import write_estimate
 from vicinal._results.record.run_files.directory import FORMAT, describe_build, write_json
 from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal.errors import UserError
+from vicinal.node._user_code.modules.assigned_values import list_assigned_variables
 from vicinal.node._user_code.modules.bundle import digest_files
 from vicinal.node.secret_values import SECRET_TAG, SecretValues, locate_secret_values
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
@@ -65,6 +67,8 @@ def _write_scenario_files(
     for name, content in files.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
+    modules = [sys.modules[name] for name in loaded._bundle.modules if name in sys.modules]
+    assigned = list_assigned_variables(modules)  # the copies lack these values
     if loaded._user_code_paths():
         from vicinal._results.record.run_files.stored_view import write_initial_view
 
@@ -77,6 +81,7 @@ def _write_scenario_files(
             "scenario": loaded.spec.name,
             "hash": loaded.hash,
             **({"code": digest_files(files)} if files else {}),
+            **({"assigned": assigned} if assigned else {}),
             **({"data": loaded._data_digests} if loaded._data_digests else {}),
             **_describe_way_to_secrets(directory, loaded),
             "seed": loaded.spec.seed,

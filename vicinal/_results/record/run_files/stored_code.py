@@ -15,11 +15,11 @@ from vicinal._results.record.run_files.directory import (
     read_meta,
 )
 from vicinal.errors import UserError
-from vicinal.interface.errors import Invalid, ScenarioError
-from vicinal.node._user_code.imports import import_object
-from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
-from vicinal.node.protocol._rules.utility_tables import list_utility_functions
+from vicinal.interface.errors import Invalid, ScenarioError, format_name_list
+from vicinal.node._user_code.imports import explain_lost_code
+from vicinal.node._user_code.script_objects import find_script_names
 from vicinal.topologies import scenario
+from vicinal.topologies._files.array_files import names_users_function
 from vicinal.topologies._loading import user_classes
 from vicinal.topologies._loading.stored_scenarios import replace_weighted_summary
 
@@ -96,18 +96,18 @@ def refuse_outdated_code(directory: Path, version: str, cause: str) -> UserError
     )
 
 
-def lacks_utility_functions(directory: Path) -> bool:
-    """Return whether a run's utilities were a script's functions that this program does not have."""
-    path = directory / stored_view.VIEW_FILE
-    inputs = read_json_object(path).get("private") if path.is_file() else None
-    try:
-        for own in inputs.values() if isinstance(inputs, dict) else ():
-            for name in list_utility_functions(own):
-                if name.startswith(SCRIPT_PREFIX):
-                    import_object(name)
-    except ValueError:
-        return True
-    return False
+def explain_unloadable_code(directory: Path) -> str | None:
+    """Return why a run's scenario cannot be loaded with the code that it ran, or None.
+
+    A scenario of the user's own agents loads without their script. The checks that need it say so one by one.
+    """
+    if isinstance(assigned := read_meta(directory).get("assigned"), list):
+        names = format_name_list(list(map(str, assigned)))
+        return f"the program had changed {names}, and a run stores only the files of modules"
+    path = directory / "resolved.json"
+    text = path.read_text("utf-8", "replace") if path.is_file() else ""
+    lost = explain_lost_code(*sorted(find_script_names([text])))
+    return lost if lost and not names_users_function(read_json_object(path).get("mechanism")) else None
 
 
 def verify_archived_files(directory: Path) -> None:

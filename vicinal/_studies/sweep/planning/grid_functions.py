@@ -1,7 +1,6 @@
 """Give the functions and classes in a sweep's grid the names under which they appear in its table."""
 
 import functools
-import json
 import re
 from collections.abc import Iterable, Mapping
 from numbers import Number
@@ -15,8 +14,6 @@ from vicinal.topologies._loading.user_objects import is_local_function
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-_QUOTED_SCRIPT_NAME = re.compile(r'"__main__:[^"]+"')
 
 
 class NamedGrid:
@@ -45,11 +42,6 @@ class NamedGrid:
         if (folder := find_import_root(path)) is not None:
             self.code_folders.append(folder)
         return path
-
-
-def find_script_names(texts: Iterable[str]) -> set[str]:
-    """Return each ``__main__:name`` in these texts of JSON or TOML."""
-    return {json.loads(name) for text in texts for name in _QUOTED_SCRIPT_NAME.findall(text)}
 
 
 def label_function(function: object) -> str:

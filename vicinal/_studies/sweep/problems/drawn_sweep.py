@@ -25,13 +25,14 @@ from vicinal._studies.sweep.arguments import (
     list_agents,
 )
 from vicinal._studies.sweep.options import AGENT_KEY
-from vicinal._studies.sweep.planning.grid_functions import NamedGrid, find_script_names
+from vicinal._studies.sweep.planning.grid_functions import NamedGrid
 from vicinal._studies.sweep.planning.grid_values import label_value
 from vicinal._studies.sweep.planning.source import Draw, LoadedDraw
 from vicinal._studies.sweep.problems.draw import DrawnProblem, ProblemPickler
 from vicinal._studies.sweep.problems.problem_functions import describe_draw
 from vicinal.errors import UserError
 from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.script_objects import find_script_names
 from vicinal.node._user_code.scripts.code_digest import digest_value
 from vicinal.node._user_code.scripts.copying import copy_script_code
 from vicinal.topologies._python_api.agent_argument import CONDITION_ARGUMENTS
