@@ -1,5 +1,7 @@
 """Test async agents in real processes."""
 
+import asyncio
+
 import networkx as nx
 import pytest
 
@@ -70,3 +72,39 @@ def test_mistakes_are_refused_before_any_process_starts(arguments, error, text, 
     with pytest.raises(error, match=text):
         run(**{"source": EDGE, "agent": agents.greet, **arguments}, out=tmp_path / "run")
     assert not (tmp_path / "run").exists()
+
+
+async def return_after_own_seconds(node):
+    await asyncio.sleep(node.private)
+    return 1
+
+
+MODES = [{"virtual": True}, {}, {"hosts": 2}]
+
+
+def run_with_early_return(fault, **mode):
+    faults = {"event": [{"at": 0.7, **fault}]}
+    seconds = {"a": 0, "b": 1.4, "c": 1.4, "d": 1.4}
+    graph = nx.path_graph("abcd")
+    return run(graph, return_after_own_seconds, private=seconds, expected=1, faults=faults, **mode)
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize(
+    "fault", [{"kind": "crash", "down": 0.1}, {"kind": "pause", "lasts": 0.1}, {"kind": "leave"}]
+)
+def test_a_fault_for_an_agent_that_has_returned_tests_nothing(fault, mode):
+    result = run_with_early_return({"agents": ["a"], **fault}, **mode)
+    assert not result.passed
+    assert "let an event strike earlier, before its agents return" in str(result)
+    assert result.values == dict.fromkeys("abcd", 1)
+
+
+@pytest.mark.extended("starts real processes")
+@pytest.mark.vicinal_unchecked
+@pytest.mark.parametrize("mode", MODES)
+def test_a_crash_strikes_only_those_of_its_agents_that_have_not_returned(mode):
+    result = run_with_early_return({"kind": "crash", "agents": ["a", "b"], "down": "forever"}, **mode)
+    assert result.passed
+    assert (result.values, list(result.died)) == (dict.fromkeys("acd", 1), ["b"])

@@ -494,7 +494,16 @@ async def _start_fault_injection(
 
     start = collector.all_started if loaded._has_async_agents and collector.unstarted_agents else None
     injection = container_faults.start_agents_and_inject_faults(
-        loaded, access.faults, broker, event_log, warn, listening.set, moved, collector.roll, start
+        loaded,
+        access.faults,
+        broker,
+        event_log,
+        warn,
+        listening.set,
+        moved,
+        collector.roll,
+        start,
+        collector.is_awaited,
     )
     injection_task = asyncio.create_task(injection, name="faults")
     stack.push_async_callback(cancel_task, injection_task)

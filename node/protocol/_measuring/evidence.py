@@ -20,7 +20,9 @@ GAPS_KEY = "verdict_gaps"
 RUN_FLAWS_KEY = "run_flaws"
 FAULTS_CHECK = "faults"
 NO_FAULT_STRUCK = "the run ended before any of its fault events struck"
-UNSTRUCK_FAULTS = f"{NO_FAULT_STRUCK}; let an event strike earlier, or remove the events"
+UNSTRUCK_FAULTS = (
+    f"{NO_FAULT_STRUCK}; let an event strike earlier, before its agents return, or remove the events"
+)
 
 
 def describe_gap(gap: str) -> Notice:

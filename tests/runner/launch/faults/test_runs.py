@@ -35,8 +35,8 @@ def made(monkeypatch: pytest.MonkeyPatch) -> list[FaultInjector]:
     kept: list[FaultInjector] = []
     real = FaultInjector.__init__
 
-    def init(self: FaultInjector, *how: Any) -> None:
-        real(self, *how)
+    def init(self: FaultInjector, *how: Any, **keywords: Any) -> None:
+        real(self, *how, **keywords)
         kept.append(self)
 
     monkeypatch.setattr(FaultInjector, "__init__", init)

@@ -71,6 +71,7 @@ async def start_agents_and_inject_faults(
     moved: Callable[[], None],
     roll: MembershipLog,
     start: asyncio.Event | None,
+    is_awaited: Callable[[str], bool],
 ) -> None:
     """Wait until every agent process has connected, and start the agents. Then inject the scenario's faults
     until this task is cancelled.
@@ -85,13 +86,21 @@ async def start_agents_and_inject_faults(
         moved: called on progress that the agents do not report themselves.
         roll: receives the second at which each late agent starts, and whether no fault has struck.
         start: for async agents, set once they have begun. An earlier fault would put off their start.
+        is_awaited: returns whether an agent has yet to report its result.
     """
     endpoints = FaultEndpoints(**told)
     hosts = RemoteHosts(
         endpoints.shares, lambda host: injector.wait_for_host_restart(host), journal, warn, moved
     )
     injector = FaultInjector(
-        loaded, endpoints.broker, endpoints.shares, {}, warn, journal.log_fault, hosts.kill
+        loaded,
+        endpoints.broker,
+        endpoints.shares,
+        {},
+        warn,
+        journal.log_fault,
+        hosts.kill,
+        is_awaited=is_awaited,
     )
 
     def start_late_host(host: int) -> None:

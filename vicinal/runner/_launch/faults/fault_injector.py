@@ -17,7 +17,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, assert_never
 
 from vicinal._base.notice import Notice
-from vicinal._base.spelling import spell_option
+from vicinal._base.spelling import format_name_list, spell_option
 from vicinal._base.system import children
 from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker._faults.proxy import FaultInjectingProxy
@@ -88,6 +88,7 @@ class FaultInjector:
         warn: called with non-fatal warnings.
         happens: called with each event when it is injected.
         kill: sends a signal to a host process, like ``os.kill``.
+        is_awaited: returns whether an agent has neither reported its result nor gone for good.
 
     Raises:
         UserError: if this run's configuration does not support one of the faults.
@@ -106,6 +107,8 @@ class FaultInjector:
         warn: Callable[[str], None],
         happens: Callable[[AnyEvent], None] = lambda event: None,
         kill: Callable[[int, int], None] = children.send_signal,
+        *,
+        is_awaited: Callable[[str], bool] = lambda agent: True,
     ) -> None:
         faults = loaded.spec.faults
         assert faults is not None
@@ -117,6 +120,10 @@ class FaultInjector:
         self._stores = stores
         self._on_fault = happens
         self._kill_process = kill
+        # An async agent that has returned never runs again, so no fault can strike it, although its process
+        # is still there. An agent in rounds that has finished must still answer its neighbours.
+        self._can_strike = is_awaited if loaded._has_async_agents else lambda agent: True
+        self._spared_events = 0
         self._workload = workload_with_reports(loaded)
         self._events = loaded._schedule_faults()
         self._seed = faults.seed if faults.seed is not None else loaded.spec.seed
@@ -221,7 +228,7 @@ class FaultInjector:
         await cancel_and_wait(self._tasks)
         for pid in list(self._stopped):
             self._resume_process(pid)
-        if missed := len(self._events) - len(self.done):
+        if missed := len(self._events) - len(self.done) - self._spared_events:
             self._warn(
                 Notice(
                     "faults", f"the run ended before {missed} of its {len(self._events)} faults could happen"
@@ -273,9 +280,23 @@ class FaultInjector:
             self._spawn(self._slow_down_agent(agent, factor), f"slow-{agent}")
         for event in self._events:
             await self._sleep_until(event.at)
-            self._on_fault(event)
-            self._inject(event)
-            self.done.append((self.elapsed_seconds(), event))
+            if (due := self._spare_ended_agents(event)) is not None:
+                self._on_fault(due)
+                self._inject(due)
+                self.done.append((self.elapsed_seconds(), due))
+
+    def _spare_ended_agents(self, event: AnyEvent) -> AnyEvent | None:
+        """Return the event without the agents that it can no longer strike, or None if that leaves none."""
+        named = getattr(event, "agents", ())
+        targets = tuple(filter(self._can_strike, named))
+        if len(targets) == len(named):
+            return event
+        if targets:
+            return event.model_copy(update={"agents": targets})
+        self._spared_events += 1
+        text = f"the {event.kind} at {event.at:g} s came after the end of agent {format_name_list(named)}"
+        self._warn(Notice("faults", text))
+        return None
 
     async def _sleep_until(self, at: float) -> None:
         """Sleep until ``at`` seconds after the agents were started."""
