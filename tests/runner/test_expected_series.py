@@ -91,3 +91,64 @@ def test_equal_labels_match_however_they_are_written(labels, own_labels):
 def test_the_keys_of_a_returned_dict_are_labels():
     assert run_returning({"y": 2.0, "x": 1.0}, FRAME["pv"]).passed
     assert not run_returning({"y": 1.0, "x": 2.0}, FRAME["pv"]).passed
+
+
+@pytest.mark.parametrize("frame", [FRAME, FRAME.set_axis(["b", "a"]), pd.DataFrame(FRAME.to_numpy())])
+@pytest.mark.parametrize(
+    "convert", [pd.DataFrame.to_numpy, lambda x: x.to_numpy().tolist(), lambda x: x.to_dict("index")]
+)
+def test_a_given_frame_is_held_against_an_array_a_list_or_a_dict_of_rows(frame, convert):
+    assert run_returning(convert(frame), frame).passed
+    assert not run_returning(convert(frame * [1, -1]), frame).passed
+
+
+def run_with_rows(rows, expected, **keywords):
+    def agent(config):
+        yield vicinal.Say(0)
+        return config.rules["rows"][int(config.agent)]
+
+    graph = [(2, 0), (0, 1)]
+    return vicinal.run(graph, agent, rules={"rows": rows}, expected=expected, lockstep=True, **keywords)
+
+
+BY_NODE = pd.DataFrame({"pv": [1.0, 2.0, 3.0], "units": [4, 5, 6]})
+
+
+@pytest.mark.parametrize("frame", [BY_NODE, BY_NODE[["pv"]]])
+@pytest.mark.parametrize("convert", [pd.Series.to_numpy, pd.Series.to_dict, lambda row: row[::-1]])
+def test_each_node_gets_the_row_of_its_label(frame, convert):
+    rows = [convert(row) for _, row in frame.iterrows()]
+    assert run_with_rows(rows, frame, out=False).passed
+    assert run_with_rows(rows, frame[::-1], out=False).passed
+    assert not run_with_rows(rows[::-1], frame, out=False).passed
+
+
+def test_an_agent_needs_a_row_unless_it_is_left_out():
+    rows = BY_NODE.to_dict("records")
+    assert run_with_rows(rows, BY_NODE[:2], overrides={"mechanism.expected_except": [2]}, out=False).passed
+    assert not run_with_rows(rows, BY_NODE[:2], out=False).passed
+
+
+def test_the_numbered_rows_of_a_function_are_in_the_order_of_its_inputs(tmp_path):
+    rows = [[0.0, 1.0], [1.0, 1.0], [2.0, 1.0]]
+    result = run_with_rows(
+        rows,
+        lambda inputs: pd.DataFrame([[node, 1.0] for node in inputs]),
+        private={2: 0, 0: 0, 1: 0},
+        out=tmp_path / "run",
+    )
+    assert result.passed
+    assert entry_point.main(["check", str(tmp_path / "run")]) == 0
+
+
+def test_the_integers_of_a_frame_must_be_equal():
+    frame = pd.DataFrame({"id": [10**12], "cost": [1.5]}, index=["x"])
+    assert run_returning({"x": {"id": 10**12, "cost": 1.5}}, frame).passed
+    assert not run_returning({"x": {"id": 10**12 + 1, "cost": 1.5}}, frame).passed
+
+
+@pytest.mark.parametrize("frame", [FRAME[:1], FRAME[["pv"]]])
+def test_a_series_stands_for_the_only_row_or_column_by_its_labels(frame):
+    series = frame.squeeze()
+    assert run_returning(series[::-1], frame).passed
+    assert not run_returning(series.set_axis(series.index[::-1]), frame).passed

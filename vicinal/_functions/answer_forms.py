@@ -24,27 +24,25 @@ class Mismatch(Exception):
     """A returned value differs from the expected one by more than its floats."""
 
 
-def pack_answer(answer: Any) -> Any:
-    """Return an expected answer as a scenario holds it, except that arrays of numbers stay."""
-    is_frame = hasattr(answer, "iloc") and answer.ndim > 1  # its rows may be the agents' answers
-    return pack_part(answer.to_dict("index") if is_frame else answer)
+def pack_answer(part: Any) -> Any:
+    """Return an expected answer, or a part of it, as a scenario holds it, except that arrays of numbers stay.
 
-
-def pack_part(part: Any) -> Any:
-    """Do as ``pack_input``, but without tags for tuples and keys, which the comparison does not need."""
+    Unlike ``pack_input``, it adds no tags for tuples and keys, which the comparison does not need.
+    """
     if hasattr(part, "iloc"):
-        is_matrix = part.ndim > 1 and stays_array(part.to_numpy())
-        return add_labels(part, part.to_numpy() if is_matrix else pack_part(show_plain(part)))
+        # One array would turn a column of integers, which must be equal, into floats, which need not.
+        is_matrix = part.ndim > 1 and len(set(part.dtypes)) == 1 and stays_array(part.to_numpy())
+        return add_labels(part, part.to_numpy() if is_matrix else pack_answer(show_plain(part)))
     if isinstance(part, float) and math.isnan(part):  # no answer holds one, so it stays to be refused
         return part
     if _is_compared_by_parts(part):
-        return pack_part(show_plain(part))
+        return pack_answer(show_plain(part))
     if isinstance(part, Mapping):
-        return dict(zip(name_keys(part), map(pack_part, part.values()), strict=True))
+        return dict(zip(name_keys(part), map(pack_answer, part.values()), strict=True))
     if isinstance(part, range) and (problem := describe_excess(part)):
         raise ScenarioError(f"expected: {part!r} {problem}")
     if isinstance(part, list | tuple | range):
-        return [*part] if are_plain_scalars(part) else [*map(pack_part, part)]
+        return [*part] if are_plain_scalars(part) else [*map(pack_answer, part)]
     return pack_input(part)
 
 

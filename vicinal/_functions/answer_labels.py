@@ -18,6 +18,7 @@ from vicinal.node._values.typed_json import name_keys
 
 LABELS_TAG = "vicinal:labels"
 COLUMNS_TAG = "vicinal:columns"
+_MATRIX_TAG = "vicinal:matrix"  # marks a frame whose rows are only counted, and so name no agents
 
 type _LabelReader = Callable[[str], object]
 
@@ -26,6 +27,18 @@ def add_labels(table: Any, entries: Any) -> dict[str, Any]:
     """Return the stored form of a Series or a frame, given that of its values."""
     labels = dict(zip((LABELS_TAG, COLUMNS_TAG), map(name_keys, table.axes), strict=False))
     return labels | {"entries": entries}
+
+
+def pack_computed_frame(frame: Any) -> dict[str, Any]:
+    """Return the stored form of a frame of numbers that the user's function has returned.
+
+    Such a function gets the inputs in the graph's order. So if it leaves the rows numbered, they are in that
+    order too, even if the nodes are the same numbers in another.
+    """
+    if len(frame) == 1:
+        return add_labels(frame.iloc[0], frame.iloc[0].tolist())
+    packed = add_labels(frame, frame.to_numpy())
+    return packed | {_MATRIX_TAG: True} if _is_numbered(packed[LABELS_TAG]) else packed
 
 
 def is_labelled(part: object) -> bool:
@@ -39,8 +52,8 @@ def has_labels(answer: object) -> bool:
 
 
 def get_row_labels(answer: Any) -> list[str]:
-    """Return the labels that may name agents. Those of a frame that is merely numbered do not."""
-    if not is_labelled(answer) or (COLUMNS_TAG in answer and _is_numbered(answer[LABELS_TAG])):
+    """Return the labels that may name agents."""
+    if not is_labelled(answer) or _MATRIX_TAG in answer:
         return []
     labels: list[str] = answer[LABELS_TAG]
     return labels
@@ -63,14 +76,16 @@ def list_rows(answer: Any) -> Any:
 
 def align(answer: Any, returned: Any = None) -> Any:
     """Return an answer without labels, in the order of each Series or frame in a returned value."""
-    if is_labelled(answer):
-        if isinstance(returned, dict) and COLUMNS_TAG not in answer:
-            return dict(zip(answer[LABELS_TAG], align(answer["entries"]), strict=True))
-        return _align_table(answer, returned) if hasattr(returned, "iloc") else align(answer["entries"])
     if not has_labels(answer):
         return answer
     if is_dataclass(returned) or hasattr(returned, "model_dump"):
         returned = show_plain(returned)
+    if is_labelled(answer):
+        if not isinstance(returned, dict):
+            return _align_table(answer, returned) if hasattr(returned, "iloc") else align(answer["entries"])
+        rows = list_rows(answer)
+        rows = rows.tolist() if isinstance(rows, np.ndarray) else rows
+        answer = dict(zip(answer[LABELS_TAG], rows, strict=True))
     if isinstance(answer, dict):
         parts = (
             dict(zip(name_keys(returned), returned.values(), strict=True))
@@ -87,6 +102,10 @@ def _align_table(answer: dict[str, Any], returned: Any) -> Any:
     axes = [answer[tag] for tag in (LABELS_TAG, COLUMNS_TAG) if tag in answer]
     if returned.ndim > len(axes):
         returned = returned.squeeze(axis=0) if len(returned) == 1 else returned.squeeze(axis=1)
+    elif returned.ndim < len(axes) and len(axes[0]) == 1:  # a Series stands for the only row or column
+        entries, axes = entries[0], axes[1:]
+    elif returned.ndim < len(axes) and len(axes[1]) == 1:
+        entries, axes = [row[0] for row in entries], axes[:1]
     if returned.ndim != len(axes):
         return entries
     orders = [_find_order(labels, name_keys(own)) for labels, own in zip(axes, returned.axes, strict=True)]
