@@ -386,6 +386,46 @@ def test_a_change_between_two_steps_reaches_an_agent_that_holds_a_part_of_the_va
         simulation.kill(1)
 
 
+@pytest.mark.parametrize("size", [2, 10_000])
+def test_each_change_between_two_steps_reaches_an_array_of_any_size(size):
+    def create_plant():
+        levels = np.zeros(size)
+
+        async def read(node):
+            while True:
+                levels[1] += 1
+                node.state["level"] = levels[0]
+                await asyncio.sleep(0.1)
+
+        return read, lambda level: levels.put(0, level)
+
+    agent, set_level = create_plant()
+    with vicinal.Simulation(PATH, agent) as simulation:
+        for level in range(3):
+            set_level(level)
+            simulation.advance(0.2)
+            assert simulation.states[1] == {"level": level}
+
+
+@pytest.mark.parametrize("size", [2, 10_000])
+def test_an_array_of_any_size_must_not_outlast_a_crash_unseen(size):
+    totals = np.zeros(size)
+
+    async def count(node):
+        while True:
+            np.add(totals, 1, out=totals)
+            await asyncio.sleep(0.1)
+
+    def crash_and_read():
+        with vicinal.Simulation(PATH, count) as simulation:
+            simulation.advance(0.2)
+            simulation.kill(1)
+            return totals[0]
+
+    with pytest.raises(vicinal.Failure, match="agents change and read totals"):
+        crash_and_read()
+
+
 @pytest.mark.parametrize("call", [search, explore, simulate])
 def test_one_generator_for_all_agents_fails(call):
     rng = random.Random(0)

@@ -79,7 +79,7 @@ _LOCKS: dict[type, Callable[[], object]] = {type(new()): new for new in (threadi
 
 
 class TooLarge(Exception):
-    """A value's pickle would exceed its limit."""
+    """A value is too large to be copied. If only its arrays are, the one argument is its ``Copies``."""
 
 
 def is_constant(value: Any, kept: Container[int]) -> bool:
@@ -118,6 +118,7 @@ def is_only_looked_at(value: Any, uses: Sequence[Use], kept: Container[int]) -> 
 
 def is_reordered_by_copying(value: Any) -> bool:
     """Recognise a set whose copy would iterate in another order. One of texts has no lasting order."""
+    # Without `iter`, the new set would take over the table of the old one, which unpickling cannot.
     if type(value) is not set or list(value) == list(set(iter(value))):
         return False
     members = (x for item in value for x in (item if type(item) is tuple else [item]))
@@ -177,6 +178,11 @@ class Copies:
         """Return whether another source makes the same copies. For equal values, it need not say so."""
         has_same_constants = [*map(id, self.constants)] == [*map(id, other.constants)]
         return self.data == other.data and has_same_constants and self.checksums == other.checksums
+
+    def freeze(self) -> None:
+        """Save the large arrays now. Until that or the first copy, they change along with the value's own."""
+        if self.buffers:
+            _ = self._file, self.checksums
 
     def make(self) -> Any:
         """Return a new copy."""

@@ -172,15 +172,15 @@ class Variables:
             self._share_uncopied(place.label, value)
 
     def _copy(self, value: object, *, is_limited: bool) -> Copies:
-        """Return a source of copies that is known to work. ``TooLarge`` holds it if only its arrays are."""
+        """Return a source of copies that is known to work, or with ``is_limited`` raise ``TooLarge``."""
         if is_limited and any(map(is_reordered_by_copying, list_parts(value, self.code.is_users_class))):
-            raise TooLarge
+            raise TooLarge  # whatever its size: sharing it, like a large value, keeps the order of its sets
         limit = min(_MAX_BYTES, _MAX_BYTES_FOR_ALL // self._agents) if is_limited else math.inf
         copies = self.pickle(value, limit)
         if is_limited and copies.mapped_bytes * self._agents > _MAX_MAPPED_FOR_ALL:
             raise TooLarge(copies)
         if not copies.buffers:  # whose file would be written in vain
-            copies.make()
+            copies.make()  # some values can be pickled but not unpickled, and must raise here
         return copies
 
     def pickle(self, value: object, max_bytes: float = math.inf) -> Copies:
@@ -348,6 +348,7 @@ class Variables:
             if not now.matches(self.own[place]):
                 changed[place] = self.own[place]
                 self.own[place] = now
+            self.own[place].freeze()  # the next call may return it as the previous value
         return changed
 
     def pass_on_changes(self, shared: Container[Place]) -> None:
