@@ -126,7 +126,7 @@ class BuiltinTransport(Transport):
         if (link := self._link) is None:
             return
         self._link = None
-        link.on_lost = None
+        link.on_lost = None  # this end is intended, so the owner must not connect again
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT):
                 await link.disconnect_cleanly()
@@ -308,6 +308,7 @@ class _MqttStreamProtocol(asyncio.Protocol):
             # Match a PUBLISH packet at QoS 0, retained or not. All subscriptions use QoS 0.
             if kind & TYPE_AND_QOS == PUBLISH:
                 topic_start = body + 2
+                # A packet that is too short to state its topic's length fails the next test too.
                 payload_start = topic_start + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
                 if payload_start > stop:
                     return self._fail_connection("the broker sent a malformed PUBLISH")
@@ -321,9 +322,6 @@ class _MqttStreamProtocol(asyncio.Protocol):
             start = stop
         if start < end:
             self._incomplete += data[start:]
-
-    def eof_received(self) -> None:
-        """Return None, so that asyncio closes the connection after the broker's EOF."""
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.lost is None:
@@ -342,9 +340,9 @@ class _MqttStreamProtocol(asyncio.Protocol):
         if self.lost is not None:
             return False
         out = self._out
-        if not out:
+        if not out:  # the first message of a batch does this for all
             self._room = self._write_limit - self._transport.get_write_buffer_size()
-            if not self._reading:
+            if not self._reading:  # or else `_process_input` will flush
                 self._loop.call_soon(self.flush)
         head = encode_publish_header(topic, len(payload), retain)
         room = self._room - len(head) - len(payload)
@@ -390,7 +388,8 @@ class _MqttStreamProtocol(asyncio.Protocol):
 
     async def abort(self) -> None:
         """Abort the connection, if any, without sending DISCONNECT."""
-        if self._ping_timer is not None and not self._closed.done():
+        has_transport = self._ping_timer is not None  # `connection_made` sets both
+        if has_transport and not self._closed.done():
             self._transport.abort()
             if self.made:  # uvloop never calls connection_lost for a cancelled connection attempt
                 await self._closed

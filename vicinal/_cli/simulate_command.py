@@ -14,7 +14,7 @@ from vicinal._caller.request import load_scenario as given
 from vicinal._caller.request.load_scenario import parse_seed_range
 from vicinal._caller.request.notices import skip_ignored
 from vicinal._cli import standard_streams
-from vicinal._cli.exit_handling import protect_sigterm_from_agents
+from vicinal._cli.exit_handling import treat_sigterm_as_ctrl_c
 from vicinal._cli.run_command import make_warning_printer
 from vicinal._show.progress_counter import ProgressCounter
 from vicinal._studies.simulate.cases import generate_case
@@ -35,7 +35,7 @@ def main(arguments: argparse.Namespace) -> int:
     Raises:
         UserError: if the seeds, job count or scenarios are invalid.
     """
-    with protect_sigterm_from_agents():
+    with treat_sigterm_as_ctrl_c():
         return _simulate(arguments)
 
 

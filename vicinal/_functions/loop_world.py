@@ -6,7 +6,7 @@ An unusual action or reading leaves its round to ``BlockMembers``, as does a wra
 from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.loop_agent import LoopAgent, is_plain
-from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, add_action
+from vicinal._functions.world import BOTH_ROUNDS, InspectedSay, OrdinaryReadings, adapt_to_world
 from vicinal.node._values.decoder import decode_if_tagged
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.world import ACT_KIND, ANY_KIND, READ_KIND, WORLD
@@ -71,7 +71,7 @@ class ActingAgent(LoopAgent):
 
     def complete_message(self) -> Say:
         if self._say is self._ordinary_say:  # it may get the validator of `all_settled`
-            return add_action(super().complete_message(), self._world)
+            return adapt_to_world(super().complete_message(), self._world)
         links = self.adapter.links
         return self._say if links is None else links.send(self._say, self.protocol)
 

@@ -66,7 +66,7 @@ class _LoopMembers(BlockMembers):
     def collect_messages(self) -> BlockMessages:
         kind = self._find_plain_kind()
         if kind is None:
-            self._prepare_general_round()
+            self._prepare_general_round()  # which still needs the kind of the previous round
         self._plain_kind = kind
         if kind is None:
             return super().collect_messages()
@@ -100,7 +100,7 @@ class _LoopMembers(BlockMembers):
             if agent.accepts is not None or agent.accepts_told is not None:
                 agent.validate_mail()
             try:
-                next_says[i] = protocols[i].send(None)
+                next_says[i] = protocols[i].send(None)  # the agent then takes its messages from the mail
             except StopIteration as stop:
                 results[i] = stop.value
             except (Exception, SystemExit) as error:
@@ -124,7 +124,7 @@ class _LoopMembers(BlockMembers):
 
     def _prepare_general_round(self) -> None:
         """Bring the state of ``BlockMembers`` to where it would be, had it run the plain rounds itself."""
-        if self._plain_kind is None:
+        if self._plain_kind is None:  # it has run the previous round itself
             return
         running = self._island.running
         self._says = {i: agent.complete_message() for i, agent in running.items()}

@@ -111,7 +111,7 @@ class Places:
         for value in values:  # the list grows
             if id(value) not in self.objects and len(self.objects) < _MAX_OBJECTS:
                 values += self._open(value)
-        for value in values:
+        for value in values:  # only if a sample has a recorder is a large value searched to its end
             if any(map(self._is_recorder, list_parts(value, code.is_users_class))):
                 for part in filter(self._is_recorder, list_parts(value, code.is_users_class, sys.maxsize)):
                     self._open(part)

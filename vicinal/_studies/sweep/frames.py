@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._show.data_frame import arrow_to_frame
 from vicinal._studies.sweep.options import AGENT_KEY
-from vicinal._studies.sweep.planning.grid_values import find_column_type, number_equal_labels, read_value
+from vicinal._studies.sweep.planning.grid_values import distinguish_equal_labels, find_column_type, read_value
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -42,5 +42,5 @@ def from_frame(runs: Any) -> pa.Table:
 
 def _label(values: list[object]) -> list[str | None]:
     distinct = {repr(value): str(value) for value in values}
-    labels = dict(zip(distinct, number_equal_labels(list(distinct.values())), strict=True))
+    labels = dict(zip(distinct, distinguish_equal_labels(list(distinct.values())), strict=True))
     return [labels[repr(value)] for value in values]

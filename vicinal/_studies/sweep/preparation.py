@@ -40,7 +40,7 @@ def prepare_sweep(
     """Read a sweep's files and validate it. Raise UserError if it is invalid.
 
     ``axes`` are those against which its curves will be drawn. With ``drawn``, this validates the first graph
-    only, and ``complete_sweep`` must follow.
+    only, and ``draw_remaining_graphs`` must follow.
     """
     with use_snapshot() as inputs:
         return _prepare_from_snapshot(replace(plan, inputs=inputs), grid, seeds, out, axes, drawn)
@@ -59,7 +59,7 @@ def choose_default_seeds(plan: SweepPlan, grid: grids.Grid, shown: Iterable[str]
         return seeds[:1] if grids.is_known_to_ignore_seeds(plan.source, plan.settings, grid, seeds) else seeds
 
 
-def complete_sweep(sweep: PreparedSweep, *, progress: bool | None) -> PreparedSweep:
+def draw_remaining_graphs(sweep: PreparedSweep, *, progress: bool | None) -> PreparedSweep:
     """Draw the remaining graphs of a sweep from Python."""
     if (drawn := sweep.drawn) is None:
         return sweep

@@ -77,10 +77,10 @@ def _make_cells(key: str, texts: Sequence[str], arrays: Mapping[str, ArrayFile] 
     if key == AGENT_KEY:
         labels = drop_module_names(labels)
     shown = [None if value is None else label for value, label in zip(values, labels, strict=True)]
-    return number_equal_labels(shown)
+    return distinguish_equal_labels(shown)
 
 
-def number_equal_labels(labels: Sequence[str | None]) -> list[str | None]:
+def distinguish_equal_labels(labels: Sequence[str | None]) -> list[str | None]:
     """Tell apart the equal labels of different values, which would merge their runs."""
     return [
         f"{label} (value {number})" if labels.count(label) > 1 else label

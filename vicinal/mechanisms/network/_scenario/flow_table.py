@@ -89,7 +89,7 @@ def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, 
     flows: dict[str, Any] = {}
     places = {}
     for row in rows:
-        flows[row.agent] = _take_flow(row, headings)
+        flows[row.agent] = _pop_flow_cells(row, headings)
         key = format_key_path(("environment", "flows", row.agent))
         places[key] = f"{_KEY}, {row.place}"
     section["flows"] = flows | {name: merge(flows.get(name), flow) for name, flow in listed.items()}
@@ -196,12 +196,12 @@ def _name_rows(records: Records, headings: Mapping[str, str], notes: list[str]) 
     return list(rows.values())
 
 
-def _take_flow(row: AgentRow, headings: Mapping[str, str]) -> dict[str, object]:
+def _pop_flow_cells(row: AgentRow, headings: Mapping[str, str]) -> dict[str, object]:
     """Remove the cells that describe a flow from its row, and return them by key."""
     flow = {}
     for key, heading in headings.items():
-        # A frame has floats in a column of integers with gaps.
         if key != AGENT_COLUMN and (cell := row.said.pop(heading, "")) != "":
+            # A frame has floats in a column of integers with gaps, and these become integers again.
             flow[key] = cell if isinstance(cell, list) else restore_node_name(cell)
         elif key in ("from", "to"):
             raise invalid(_KEY, f"{row.place} has no {heading!r}", "both ends in every row")
