@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.released.stored import HERE, NEWEST
+from tests.released.stored import HERE
 from tests.runner.check.test_probe import RUN, told, users
 from tests.show.page.followed_runs import open_follower
 from vicinal._results.record.run_files.directory import mark_run_live
@@ -19,10 +19,11 @@ from vicinal.runner._check.permission_probe import probe_running_broker
 from vicinal.topologies import load_scenario
 
 LAB = HERE / "fc5f69a4/machines"
+RUN_WITH_GMQTT = HERE / "04bfc9af/runs/gossip"
 
 
 def test_a_stored_run_gets_the_default_client_and_keeps_its_hash():
-    run = NEWEST / "runs/gossip"
+    run = RUN_WITH_GMQTT
     assert '"client": "gmqtt"' in (run / "resolved.json").read_text()
     loaded = load_scenario(run / "resolved.json")
     assert loaded.spec.broker.client == "builtin"
@@ -40,7 +41,7 @@ def test_a_scenario_that_names_gmqtt_loads_only_in_the_directory_of_its_run(tmp_
     with pytest.raises(ScenarioError, match=r"broker.client.*did you mean builtin"):
         load_scenario(file)
     assert load_scenario(file, ["broker.client=builtin"]).spec.broker.client == "builtin"
-    shutil.copy(NEWEST / "runs/gossip/meta.json", tmp_path)
+    shutil.copy(RUN_WITH_GMQTT / "meta.json", tmp_path)
     assert load_scenario(file).spec.broker.client == "builtin"
 
 

@@ -9,14 +9,14 @@ import sys
 import pytest
 
 import vicinal
-from tests.released.stored import HERE, NEWEST, copy_stored, name_stored
+from tests.released.stored import HERE, NEWEST, copy_stored, name_stored, run_python
 from tests.unrendered import skip_rendering
 from vicinal._cli.entry_point import main
 
 RUNS = sorted(HERE.glob("*/runs/*"))
 FAILED_RUNS = sorted(file.parent for file in HERE.glob("*/failed/*/result.json"))
-# Checking a run of goods needs cvxpy, which `make test` does not install.
-CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name != "goods"]
+# Checking a run of frames needs pandas, which `make test` does not install.
+CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name != "frames"]
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
 
@@ -54,6 +54,25 @@ def test_a_result_reads_back_with_its_stored_numbers_and_verdict(run):
     compared = stored.keys() - {"finished", "errors", "regrets"}
     assert {key: found[key] for key in compared} == {key: stored[key] for key in compared}
     assert opened.result.passed == (run in RUNS and "forbidden_notices" not in stored)
+
+
+READ_VALUES = """
+import pandas as pd
+import vicinal
+from known_types import build_values
+
+assert repr(vicinal.open_run("runs/known-types").values[2]) == repr(build_values())
+assert repr(vicinal.open_run("runs/history").states[2]["values"]) == repr(build_values())
+frame = vicinal.open_run("runs/frames").values[2]
+pd.testing.assert_frame_equal(frame, pd.DataFrame({"load": [1.5, 2.5]}, index=["day", "night"]))
+"""
+
+
+@pytest.mark.extended("starts another program")
+def test_values_and_states_come_back_with_their_types(tmp_path):
+    copy_stored("82f5ac64/inputs", tmp_path)
+    copy_stored("82f5ac64/runs", tmp_path / "runs")
+    run_python("-c", READ_VALUES, folder=tmp_path)
 
 
 def test_a_run_of_version_0_1_is_repeated_only_with_today_s_defaults(tmp_path, capsys):

@@ -76,6 +76,8 @@ async def resume(folder, stores):
         # These stores hold the user's classes. Each agent hears the waves 0 to 99.
         ("672c636e", "rounds", {agent: [True, 4950, True] for agent in ("10", "2")}),
         ("672c636e", "async", {"10": True, "2": True}),
+        # These hold classes that were not declared, exact numbers, and dates and tuples as keys.
+        ("82f5ac64", "async", {"10": True, "2": True}),
     ],
 )
 async def test_a_user_s_agents_find_what_they_have_stored(release, stores, values, tmp_path):
