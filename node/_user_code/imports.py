@@ -116,7 +116,9 @@ def explain_lost_code(*names: str) -> str | None:
             try:
                 import_object(name)
             except ValueError:
-                return f"{name} is in another script or notebook, and a run stores only the code of modules"
+                return (
+                    f"{name}: the code of another script or notebook is not stored; expected it in a module"
+                )
     return None
 
 
