@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 SECRET_VALUES_FILE = "secrets/values.json"
 # In a scenario, the table ``{SECRET_TAG: name}`` stands for the value of that name.
 SECRET_TAG = "vicinal:secret"
+# The key of a table can only be text, so there the name follows this prefix.
+SECRET_KEY_PREFIX = f"{SECRET_TAG}:"
 
 
 class SecretValues:
@@ -36,14 +38,17 @@ class SecretValues:
         return self._values[name]
 
     def fill(self, part: Any) -> Any:
-        """Return a part of a scenario with the value in place of each table that stands for one."""
+        """Return a part of a scenario with the value in place of each table or key that stands for one."""
         if isinstance(part, list):
             return [self.fill(item) for item in part]
         if not isinstance(part, dict):
             return part
         if part.keys() == {SECRET_TAG}:
             return self[str(part[SECRET_TAG])]
-        return {key: self.fill(item) for key, item in part.items()}
+        return {self._fill_key(key): self.fill(item) for key, item in part.items()}
+
+    def _fill_key(self, key: str) -> str:
+        return self[key.removeprefix(SECRET_KEY_PREFIX)] if key.startswith(SECRET_KEY_PREFIX) else key
 
 
 def locate_secret_values(file: Path) -> Path:

@@ -1,7 +1,7 @@
 """Decide which texts may be secrets, and so must stay out of the files that a project hands out.
 
 Nothing tells a key from a town's name. So a text is held back unless it is short, stands in the source as a
-literal, names a node, or belongs to a variable that the user has declared public.
+literal or a name, names a node, or belongs to a variable that the user has declared public.
 """
 
 import ast
@@ -39,15 +39,15 @@ class SecretTexts:
         self.values: dict[str, str] = {}
         self.variables: dict[str, None] = {}
         self._public_prefixes = tuple(f"{name}." for name in public)
-        self._public_texts: set[str | bytes] = set()
+        self._public_texts: set[str | bytes] = {part for x in self._public_prefixes for part in x.split(".")}
         self._sources: set[str] = set()
         self._names: dict[str, str] = {}
 
     def allow_literals(self, sources: Iterable[str]) -> None:
-        """Count the literals in some Python code as public."""
+        """Count the literals in some Python code as public, and the names in it that may become keys."""
         for source in set(sources) - self._sources:
             self._sources.add(source)
-            self.allow([node.value for node in list_nodes(source) if isinstance(node, ast.Constant)])
+            self.allow([*map(_read_spelled_value, list_nodes(source))])
 
     def allow(self, value: object) -> None:
         """Count the texts in a value as public, such as the names of nodes."""
@@ -77,11 +77,21 @@ class SecretTexts:
         return self._names[text]
 
 
+def _read_spelled_value(node: ast.AST) -> object:
+    """Return a literal's value, or a name such as ``rate`` in ``dict(rate=1)`` or in a dataclass."""
+    match node:
+        case ast.Constant(value):
+            return value
+        case ast.keyword(arg=name) | ast.Attribute(attr=name) | ast.AnnAssign(target=ast.Name(name)):
+            return name
+    return None
+
+
 def _list_texts(value: object) -> Iterator[str | bytes]:
     if isinstance(value, str | bytes):
         yield value
     elif isinstance(value, Mapping | list | tuple | frozenset):
-        for part in value.values() if isinstance(value, Mapping) else value:
+        for part in value.items() if isinstance(value, Mapping) else value:
             yield from _list_texts(part)
 
 

@@ -1,5 +1,6 @@
 """Move the secrets in a project's scenario to ``secrets/values.json``, and write that file."""
 
+import ast
 import contextlib
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
@@ -10,8 +11,9 @@ from vicinal._deploy.compose.written_files import DIGESTS_FILE, replace_files
 from vicinal._deploy.project_writer import foreign_file_error
 from vicinal.node._arrays.references import is_reference
 from vicinal.node._values.tags import KEYS_TAG, SET_TYPES
-from vicinal.node._values.typed_json import TUPLE_TAG, find_tag
+from vicinal.node._values.typed_json import TUPLE_TAG, find_tag, pack_input
 from vicinal.node.secret_values import (
+    SECRET_KEY_PREFIX,
     SECRET_TAG,
     SECRET_VALUES_FILE,
     format_secret_values,
@@ -52,15 +54,42 @@ def _hold_back_in_data(part: Any, variable: str, secrets: SecretTexts, *, names_
     tag = find_tag(part)
     if tag is not None and isinstance(part[tag], str):  # a number that JSON cannot hold
         return part
-    if tag not in (None, TUPLE_TAG, *SET_TYPES):  # an object or a graph, whose class comes first
+    if tag is None:
+        return _hold_back_in_dict(part, variable, secrets, names_entries=names_entries)
+    if tag not in (TUPLE_TAG, *SET_TYPES):  # an object or a graph, whose class comes first
         kind, *contents = part[tag]
         return {tag: [kind, *_hold_back_in_data(contents, variable, secrets)]}
-    held = dict(part)
-    for key, item in part.items():
-        if key != KEYS_TAG:
-            name = f"{variable}.{key}" if names_entries and tag is None else variable
-            held[key] = _hold_back_in_data(item, name, secrets)
-    return held
+    return {key: _hold_back_in_data(item, variable, secrets) for key, item in part.items()}
+
+
+def _hold_back_in_dict(
+    table: dict[str, Any], variable: str, secrets: SecretTexts, *, names_entries: bool
+) -> dict[str, Any]:
+    """Do so for the keys and values of a packed dict, in which a label stands for a key that is no text."""
+    keys = dict(table.get(KEYS_TAG, ()))
+    held: dict[str, Any] = {}
+    held_keys = []
+    for label, item in table.items():
+        if label == KEYS_TAG:
+            continue
+        key = keys[label] if label in keys else _read_label(label)
+        held_key = _hold_back_in_data(key, variable, secrets)
+        name = None if held_key == key else secrets.hold_back(label, variable)
+        # The name of a variable is handed out too, so a secret key must not become part of it.
+        entry = f"{variable}.{label}" if names_entries and name is None else variable
+        held[label if name is None else SECRET_KEY_PREFIX + name] = _hold_back_in_data(item, entry, secrets)
+        if label in keys:
+            held_keys.append([label if name is None else {SECRET_TAG: name}, held_key])
+    return held | {KEYS_TAG: held_keys} if held_keys else held
+
+
+def _read_label(label: str) -> object:
+    """Return the packed tuple that a label spells, or else the label. ``expected`` keeps only its labels."""
+    if label.startswith("("):
+        with contextlib.suppress(ValueError, TypeError, SyntaxError):
+            if repr(key := ast.literal_eval(label)) == label:
+                return pack_input(key)
+    return label
 
 
 def describe_secrets(secrets: SecretTexts) -> list[str]:

@@ -123,7 +123,7 @@ def test_the_scenario_holds_back_rules_inputs_and_attributes(script, compose):
     assert "rules.login, rules.table" in notices
     for text in ("attribute-secret", "rule-secret", "nested-secret", "secret-of-0", "secret-of-1"):
         assert list_files_with(text) == [VALUES]
-    assert list_files_with("Buxtehude") == list_files_with("a-long-key") == [OUT / "scenario.toml"]
+    assert list_files_with("Buxtehude") == [OUT / "scenario.toml"]
     assert run_project().values == vicinal.run(graph, study.agent, virtual=True, **call).values
 
     # A container gets the code's secrets, but not the private inputs of the others.
@@ -132,6 +132,51 @@ def test_the_scenario_holds_back_rules_inputs_and_attributes(script, compose):
     files = generate_secret_files(loaded, plan, "run")
     assert "secrets/values.json" in plan.modules
     assert json.loads(files["secrets/values.json"]) == {"KEY": KEY}
+
+
+ECHO = """
+def agent(config):
+    yield Say(1)
+    return repr([config.rules, config.private, config.attributes])
+"""
+
+
+def test_the_scenario_holds_back_the_keys_of_dicts(script, compose):
+    study = script(ECHO)
+    graph = nx.path_graph(2)
+    graph.nodes[0][KEY.upper()] = 1
+    rules = {KEY: KEY[::-1], "table": {1: 2, (KEY[1:], 1): 3, KEY[2:]: {KEY[3:]: 4}}}
+    call = {"rules": rules, "private": {0: {KEY[4:]: 5}, 1: 6}}
+    notices = compose(graph, study.agent, **call)
+    assert "rules.table" in notices
+    for text in (KEY[4:], KEY[::-1], KEY.upper()):
+        assert list_files_with(text) == [VALUES]
+        assert text not in notices
+    assert run_project().values == vicinal.run(graph, study.agent, virtual=True, **call).values
+
+
+ORDINARY_KEYS = """
+import dataclasses, networkx as nx
+@dataclasses.dataclass
+class Battery:
+    capacity_kwh: float
+graph = nx.path_graph([f"Household No. {k}" for k in range(2)])
+nx.set_edge_attributes(graph, 1.0, "resistance")
+rules = dict(learning_rate=0.1, battery=Battery(5), by_edge=dict.fromkeys(graph.edges, 1))
+rules["by_number"] = {10**9: 1, (100, 200): 2}
+def agent(config):
+    yield Say(1)
+    return {(100, 200): 1}
+"""
+
+
+def test_keys_that_the_source_spells_or_that_are_nodes_or_numbers_stay_in_the_scenario(script, compose):
+    study = script(ORDINARY_KEYS)
+    rules = study.rules | {"chosen_by_name": 1}
+    call = {"rules": rules, "private": dict.fromkeys(study.graph, 1), "expected": {(100, 200): 1}}
+    assert "secret" not in compose(study.graph, study.agent, public=["rules.chosen_by_name"], **call)
+    assert not VALUES.parent.exists()
+    assert run_project().passed
 
 
 @pytest.mark.processes
