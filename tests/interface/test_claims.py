@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 import vicinal
+from tests.interface.claiming import Declared, OrderClass
 from vicinal._cli.entry_point import main
 from vicinal.mechanisms import Claims
 from vicinal.mechanisms.testing import check_claims
@@ -107,6 +108,20 @@ def test_the_columns_of_a_table_become_fields(name, tmp_path):
     table.write_text("agent,price,side\na00,8,buy\na01,,sell\na02,3,buy\n")
     with pytest.raises(ScenarioError, match=r"a01\.price.*missing"):
         load(tmp_path, name, None, sections=sections)
+
+
+def test_inputs_may_be_instances_of_the_declared_class(tmp_path):
+    def play(first):
+        private = {0: first, 1: OrderClass("sell", np.float32(2)), 2: {"side": "buy", "price": 3}}
+        return vicinal.run([(0, 1), (1, 2)], Declared, private=private, lockstep=True, out=tmp_path / "run")
+
+    result = play(OrderClass("buy", 8))
+    assert result.allocation == {0: [8.0], 1: [-2.0], 2: [3.0]}
+    assert main(["check", result.run_dir]) == 0
+    with pytest.raises(ScenarioError, match=r'0\.price: got "dear"'):
+        play(OrderClass("buy", "dear"))
+    with pytest.raises(ScenarioError, match="expected finite numbers, text, lists or tables"):
+        play(OrderClass("buy", object()))
 
 
 def test_inputs_are_drawn_from_the_seed_and_stored(tmp_path):

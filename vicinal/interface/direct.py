@@ -79,9 +79,9 @@ class DirectMechanism[T](Mechanism):
     Implement ``protocol`` and ``utility``, and declare in ``claims`` what the mechanism guarantees. Without
     claims, a run is checked for efficiency if there is an ``optimum``. The scenario gives the inputs in
     ``environment.values``, where they are validated against ``T``: a number, a list, a dict, a ``TypedDict``
-    or a dataclass. Records reach the methods as dicts. Annotated attributes, such as
-    ``reserve: float = 0.0``, become keys of ``[mechanism]``. An array arrives as a tuple where the annotation
-    says so.
+    or a dataclass. ``private`` also takes instances. Either way, records reach the methods as dicts.
+    Annotated attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``. An array arrives
+    as a tuple where the annotation says so.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
 
