@@ -10,6 +10,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import Any, override
 
+import numpy as np
+
 from vicinal.node._user_code.given_code import get_given_objects, keep_given_code
 from vicinal.node._user_code.script_objects import (
     copied_cell_labels,
@@ -103,6 +105,14 @@ class ScriptCopy:
 def add_empty_cache(function: Callable[..., object], parameters: Mapping[str, Any]) -> object:
     """Rebuild a function of ``functools.cache`` or ``lru_cache``. Pickles refer to this."""
     return functools.lru_cache(**parameters)(function)
+
+
+def place_view(entries: Any, memory: Any, offset: int, strides: tuple[int, ...], is_writeable: bool) -> Any:
+    """Rebuild an array that shares its memory with others. Pickles refer to this."""
+    view: Any = np.ndarray(entries.shape, entries.dtype, memory, offset, strides)
+    view[...] = entries
+    view.flags.writeable = is_writeable
+    return view
 
 
 class _Unpickler(pickle.Unpickler):

@@ -57,6 +57,12 @@ def list_module_values(code: AgentCode) -> list[ModuleValue]:
     return [ModuleValue(*key, value) for key, value in found.items()]
 
 
+def list_module_namespaces(code: AgentCode) -> dict[int, ModuleType]:
+    """Return the user's modules whose variables some code mentions, by the address of their namespace."""
+    names = {variable.module for variable in filter(_is_in_module, code.list_variables())}
+    return {id(vars(sys.modules[name])): sys.modules[name] for name in names}
+
+
 def _is_in_module(variable: Variable) -> bool:
     """Return whether another process can find a variable by its path."""
     if variable.module in ("__main__", "__mp_main__") or not is_users_module(variable.module):

@@ -120,7 +120,7 @@ class Variables:
         for place in self.places.values():
             self._keep_settled(place.label, place.read())
         read = {id(place.read()) for place in self.places.values() if not place.is_note}
-        overlapping = _find_overlapping_arrays(place.read() for place in self.places.values())
+        overlapping = find_overlapping_arrays(place.read() for place in self.places.values())
         for place in self.places.values():
             if not place.may_be_assigned and is_only_looked_at(place.read(), place.uses, self._kept):
                 self._fixed[place] = place.read()
@@ -451,7 +451,7 @@ def _is_notebook(value: object) -> bool:
     return type(value) in _NOTEBOOKS or type(value).__module__ in ("queue", "_queue", "asyncio.queues")
 
 
-def _find_overlapping_arrays(values: Iterable[object]) -> set[int]:
+def find_overlapping_arrays(values: Iterable[object]) -> set[int]:
     """Return the addresses of the arrays that share their memory with another, as their copies would not."""
     arrays = {id(value): value for value in values if type(value) is np.ndarray}
     pairs = itertools.combinations(arrays.values(), 2)

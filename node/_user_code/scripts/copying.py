@@ -16,6 +16,7 @@ from vicinal.node._user_code.source_files import is_bundled, is_user_file
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
+    from vicinal.node._user_code.scripts.shared_parts import SharedParts
 
 # Every process would get a larger value although its import makes it too, so a new import is asked first.
 _SMALL_VALUE_BYTES = 2**20
@@ -48,7 +49,12 @@ def copy_script_code(
     code = AgentCode(values_of, entry_points)
     if values_of and (current := find_current_values(code, tables, for_other_machines=for_other_machines)):
         objects["current values"] = current
-    return copy_value(objects, entry_points, tables) if objects else None
+    if not objects:
+        return None
+    from vicinal.node._user_code.scripts.shared_parts import find_shared_parts
+
+    shared = find_shared_parts(code, sends_module_values=bool(values_of))
+    return copy_value(objects, entry_points, tables, shared)
 
 
 def find_current_values(
@@ -87,7 +93,10 @@ def find_current_values(
 
 
 def copy_value(
-    value: object, entry_points: Sequence[object], input_tables: Sequence[object] = ()
+    value: object,
+    entry_points: Sequence[object],
+    input_tables: Sequence[object] = (),
+    shared: SharedParts | None = None,
 ) -> ScriptCopy:
     """Return a copy of a value that holds these functions and classes.
 
@@ -106,7 +115,7 @@ def copy_value(
             return str(obstacle)
         return None
 
-    pickler = ScriptPickler()
+    pickler = ScriptPickler(shared=shared)
     try:
         return pickler.make_copy(value, input_tables)
     except NotCopyable as error:

@@ -48,6 +48,7 @@ from vicinal.node._user_code.scripts.deferred_hints import (
     evaluate_hints,
     has_deferred_hints,
 )
+from vicinal.node._user_code.scripts.shared_parts import Call, SharedParts
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, read_cell
 from vicinal.node._user_code.source_files import find_cell_label
 from vicinal.node._user_code.type_aliases import reduce_alias
@@ -98,7 +99,8 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
         definitions: the functions and classes that are copied and not imported, also after a failure.
     """
 
-    def __init__(self, max_bytes: int | None = None) -> None:
+    def __init__(self, max_bytes: int | None = None, shared: SharedParts | None = None) -> None:
+        self._shared = shared or SharedParts()
         self._buffer = _LimitedBuffer(max_bytes or MAX_COPY_BYTES)
         super().__init__(self._buffer)
         self.definitions: list[FunctionType | type] = []
@@ -147,6 +149,8 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             return marshal.loads, (marshal.dumps(part),)
         if id(part) in self._global_draws:  # with a copy of the global generator, all agents would draw alike
             return getattr, self._global_draws[id(part)]
+        if id(part) in self._shared.views:
+            return self._shared.views[id(part)]
         if kind is CACHED_FUNCTION and not _is_importable(part):
             return add_empty_cache, (part.__wrapped__, part.cache_parameters())
         if kind is itertools.count:
@@ -186,6 +190,10 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
         _, slots = reduced[2]
         values = [*slots["__globals__"].values(), *map(read_cell, function.__closure__ or ())]
         slots["_cloudpickle_submodules"] += _list_inner_submodules(function.__code__, values)
+        if module := self._shared.modules.get(id(function.__globals__)):
+            make_function, (code, _, *arguments), *state = reduced
+            slots["__globals__"] = {}
+            return make_function, (code, Call(vars, (module,)), *arguments), *state
         return reduced
 
     def _choose_class_hints(self, cls: type) -> dict[str, object]:

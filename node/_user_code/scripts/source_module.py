@@ -39,7 +39,7 @@ from vicinal.node._user_code.scripts.sources import (
     list_sources,
 )
 from vicinal.node._user_code.scripts.spelling import ValueSpeller
-from vicinal.node._user_code.shared_state.variables import read_cell
+from vicinal.node._user_code.shared_state.variables import list_mentions, read_cell
 from vicinal.node._user_code.source_files import is_user_file, is_users_module
 from vicinal.node.secret_values import SECRET_VALUES_FILE, SecretValues
 
@@ -69,10 +69,12 @@ class ModuleWriter:
         secrets: takes the texts that the module must not hold. It reads them from the project's secrets.
     Attributes:
         values: the live object behind each of its names, except those that it imports from libraries.
+        copied_globals: the address of the globals of each function whose text it holds, with a name in that.
     """
 
     def __init__(self, objects: Iterable[object], secrets: SecretTexts) -> None:
         self.values: dict[str, Any] = {}
+        self.copied_globals: set[tuple[int, str | int]] = set()
         self._globals = _find_script_globals(objects)
         given = (entry for entry in get_given_objects().items() if entry[0].startswith(SCRIPT_PREFIX))
         self._script = self._globals | {path.removeprefix(SCRIPT_PREFIX): value for path, value in given}
@@ -292,6 +294,7 @@ class ModuleWriter:
             text = place.comments + place._replace(node=bare).read(defaults)
         else:
             text = place.read(defaults)
+        self.copied_globals.update((id(scope), used) for used in list_mentions(code).globals)
         if code.co_freevars or code.co_name not in (name, "<lambda>"):
             self._add_closure(name, function, place, text)
         else:

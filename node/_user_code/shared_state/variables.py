@@ -108,7 +108,7 @@ class AgentCode:
 
     def list_inner_imports(self) -> list[ModuleType]:
         """Return the user's modules that a function imports in its body, with their packages and parts."""
-        imports = (name for function in self.functions for name in _list_mentions(function.__code__).imports)
+        imports = (name for function in self.functions for name in list_mentions(function.__code__).imports)
         packages = {name.partition(".")[0] for name in imports}
         return [x for name, x in self.modules.items() if not packages.isdisjoint(name.split("."))]
 
@@ -228,7 +228,7 @@ class AgentCode:
         if function in self.functions:
             return
         self.functions[function] = None
-        mentions = _list_mentions(function.__code__)
+        mentions = list_mentions(function.__code__)
         self._attributes |= mentions.attributes
         namespace = function.__globals__
         self._globals.setdefault(id(namespace), (namespace, set()))[1].update(mentions.globals)
@@ -237,7 +237,7 @@ class AgentCode:
 
 
 @dataclass(frozen=True, slots=True)
-class _Mentions:
+class Mentions:
     """The names in a function, and in the functions nested in it."""
 
     globals: set[str]
@@ -246,8 +246,9 @@ class _Mentions:
 
 
 @functools.lru_cache(maxsize=1024)
-def _list_mentions(code: CodeType) -> _Mentions:
-    mentions = _Mentions(set(), set(), set())
+def list_mentions(code: CodeType) -> Mentions:
+    """Return the names that some code reads, assigns or imports."""
+    mentions = Mentions(set(), set(), set())
     for nested_code in list_nested_code(code):
         for instruction in dis.get_instructions(nested_code):
             if instruction.opname in _GLOBAL_ACCESSES:

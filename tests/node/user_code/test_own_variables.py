@@ -260,6 +260,59 @@ def test_what_the_copies_cannot_follow_fails_the_run(write_module, top, write, n
     assert (result.passed, notice.name, named in notice) == (False, "shared-state", True)
 
 
+CLOSURE = """
+X, TABLE, STEP = 0, {}, 1
+def read():
+    return X, len(TABLE)
+def add():
+    global X
+    X += STEP
+def make():
+    def protocol(config):
+        global X
+        X += STEP
+        TABLE[config.agent] = 1
+        add()
+        yield Say(0)
+        return str((X, *read()))
+    return protocol
+"""
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_closure_shares_its_globals_with_the_other_functions_of_its_module(user_module, mode):
+    module = user_module(CLOSURE)
+    module.STEP = 5
+    result = run(module.make(), **mode)
+    assert (result.passed, set(result.values.values())) == (True, {"(10, 10, 1)"})
+    assert (module.X, module.TABLE) == (0, {})
+
+
+def make_viewer(whole, part):
+    def protocol(config):
+        whole[...] += config.agent + 1
+        yield vicinal.Say(0)
+        return part.tolist()
+
+    return protocol
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts real processes")
+@pytest.mark.parametrize(
+    "cut", [lambda x: (x, x[1, 1:]), lambda x: (x, x.T[::-2]), lambda x: (x[1:], x[:, 2])]
+)
+def test_a_view_follows_its_base_in_processes_and_fails_the_run_in_one(cut):
+    result = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))))
+    assert result.passed
+    for agent in range(3):
+        whole, part = cut(np.arange(12.0).reshape(3, 4))
+        whole += agent + 1
+        assert result.values[agent] == part.tolist()
+    together = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))), lockstep=True)
+    assert (together.passed, [x.name for x in together.notices]) == (False, ["shared-state"])
+
+
 def test_runs_in_several_threads_keep_their_variables_apart(write_module):
     module = write_module("X = []", "X.append(i); __import__('time').sleep(0.002)", "X")
     with ThreadPoolExecutor(3) as pool:

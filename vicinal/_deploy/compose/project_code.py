@@ -24,6 +24,7 @@ from vicinal.node._user_code.scripts import surroundings
 from vicinal.node._user_code.scripts.fresh_import import list_unequal_imports, refuse_difference
 from vicinal.node._user_code.scripts.main_guard import is_script_unguarded
 from vicinal.node._user_code.scripts.secret_texts import read_secrets_of_code
+from vicinal.node._user_code.scripts.shared_parts import is_changed_through_another, list_split_variables
 from vicinal.node._user_code.scripts.source_module import USE_MODULE, ModuleWriter
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.variables import AgentCode, list_bound_values
@@ -122,6 +123,7 @@ def _write_code(
         if loaded._runs_function:
             _import_agent_through(module, renamed["mechanism"], writer)
 
+    _refuse_lost_sharing(reached, writer)
     notices += _describe_written_code(module, writer, bundle)
     _allow_handed_out_texts(
         secrets, files, [*loaded._user_code_paths(), *(f"{module}:{x}" for x in writer.values)]
@@ -152,6 +154,22 @@ def _check_surroundings(reached: AgentCode, bundle: UserCodeBundle) -> list[str]
     """Return notices on what the functions use outside the project, or refuse it."""
     included = set(bundle.paths.values())
     return [x for function in reached.functions for x in surroundings.check_function(function, included)]
+
+
+def _refuse_lost_sharing(reached: AgentCode, writer: ModuleWriter) -> None:
+    """Refuse a changing variable that the written module would separate from another."""
+    for place in list_split_variables(reached):
+        if place.key in writer.copied_globals:
+            raise UserError(
+                f"the agents change {place.label}, of which a closure would get a separate copy in the "
+                "project; let the closure reach it through a function at the top level of that module"
+            )
+    for name in writer.written_variables:
+        if is_changed_through_another(writer.values.get(name), reached):
+            raise UserError(
+                f"the agents change memory that {name} shares with another array, as it would not in the "
+                "project; create the view inside the agent"
+            )
 
 
 def _describe_written_code(module: str, writer: ModuleWriter, bundle: UserCodeBundle) -> Iterator[str]:

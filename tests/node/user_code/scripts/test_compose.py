@@ -735,3 +735,31 @@ def test_a_project_has_the_module_of_a_class_that_only_its_inputs_hold(script, c
     del sys.modules["tariffs"]
     Path("tariffs.py").unlink()
     assert run_project().values == {0: 3, 1: 4}
+
+
+def test_a_view_of_a_changing_array_is_refused_until_the_agent_creates_it(case):
+    source = "BASE = np.zeros(4)\nVIEW = BASE[:2]\ndef f(x):\n    {}\n    return float({}[0])\n"
+    with pytest.raises(vicinal.UserError, match=r"VIEW shares with another array.*inside the agent"):
+        case(source.format("BASE[0] += x", "VIEW"))
+    assert_same_values(case(source.format("BASE[0] += x", "BASE[:2]"))[0])
+    assert_same_values(case(source.format("assert BASE[0] == 0", "VIEW"))[0])
+
+
+COUNTING = """
+COUNT = 0
+def add(x):
+    global COUNT
+    COUNT += x
+def read():
+    return COUNT
+def make(step):
+    return lambda x: add(step * x) or {}
+"""
+
+
+def test_a_closure_that_reads_a_changing_global_is_refused_until_it_calls_a_function(case):
+    Path("counting.py").write_text(COUNTING.format("COUNT"))
+    Path("advised.py").write_text(COUNTING.format("read()"))
+    with pytest.raises(vicinal.UserError, match=r"change counting\.COUNT.*through a function"):
+        case("import counting\nf = counting.make(2)")
+    assert_same_values(case("import advised\nf = advised.make(2)")[0])

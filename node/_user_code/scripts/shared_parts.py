@@ -1,0 +1,118 @@
+"""Find what the parts of some code share, and would no longer share if each were copied by itself."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from types import FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.lib.array_utils import byte_bounds
+
+from vicinal.node._user_code.own_variables.current_values import list_module_namespaces
+from vicinal.node._user_code.own_variables.places import Place, Places
+from vicinal.node._user_code.own_variables.variables import find_overlapping_arrays
+from vicinal.node._user_code.script_copy import place_view
+from vicinal.node._user_code.shared_state.variables import list_mentions
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.shared_state.variables import AgentCode
+
+_ALIGNMENT = 64  # the widest that a processor needs
+
+
+@dataclass(frozen=True)
+class Call:
+    """Stands in a pickle for the result of a call."""
+
+    function: Any
+    arguments: tuple[object, ...]
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self.function, self.arguments
+
+
+@dataclass(frozen=True)
+class SharedParts:
+    """What a copy must keep together.
+
+    Attributes:
+        modules: by the address of their namespace, the modules whose closures go on using that namespace.
+        views: by the address of an array, the recipe that puts its copy into memory that it shares.
+    """
+
+    modules: Mapping[int, ModuleType] = field(default_factory=dict)
+    views: Mapping[int, tuple[Any, ...]] = field(default_factory=dict)
+
+
+def find_shared_parts(code: AgentCode, *, sends_module_values: bool) -> SharedParts:
+    """Return the parts of some code. A closure can use its module only if that gets its current values."""
+    values = [value for _, value in code.list_values()]
+    overlapping = find_overlapping_arrays(values)
+    groups = defaultdict[int, list[Any]](list)
+    for array in {id(x): x for x in values if id(x) in overlapping}.values():
+        groups[id(_find_owner(array))].append(array)
+    views = {address: recipe for group in groups.values() for address, recipe in _reduce_views(group)}
+    split = list_split_variables(code) if sends_module_values else []
+    modules = list_module_namespaces(code) if split else {}
+    return SharedParts({x.key[0]: modules[x.key[0]] for x in split}, views)
+
+
+def list_split_variables(code: AgentCode) -> list[Place]:
+    """Return the variables of modules that the code changes, and uses both in a closure and by an import.
+
+    Any other closure can have its own globals, and so works where its module cannot be imported.
+    """
+    closures = [function for function in code.functions if "<" in function.__code__.co_qualname]
+    others = code.functions.keys() - closures
+    imported = _list_globals(others)
+    attributes = {name for x in code.functions for name in list_mentions(x.__code__).attributes}
+    for module in code.modules.values():
+        imported.update((id(vars(module)), name) for name in attributes)
+    modules = list_module_namespaces(code)
+    split = {key for key in _list_globals(closures) & imported if key[0] in modules}
+    return (
+        [place for place in _list_changed(code) if place.key in split and not place.is_note] if split else []
+    )
+
+
+def is_changed_through_another(array: object, code: AgentCode) -> bool:
+    """Return whether some code changes memory that an array shares with another variable."""
+    if type(array) is not np.ndarray:
+        return False
+    values = (value for _, value in code.list_values())
+    sharing = [x for x in values if len(find_overlapping_arrays([array, x])) > 1]
+    if not sharing:
+        return False
+    return any(place.read() is x for place in _list_changed(code) for x in (array, *sharing))
+
+
+def _list_changed(code: AgentCode) -> list[Place]:
+    return [place for place in Places(code, code.entry_points).by_key.values() if place.is_written]
+
+
+def _list_globals(functions: Iterable[FunctionType]) -> set[tuple[int, str]]:
+    """Return the globals that some functions mention, each after the address of its namespace."""
+    return {(id(x.__globals__), name) for x in functions for name in list_mentions(x.__code__).globals}
+
+
+def _find_owner(array: Any) -> object:
+    while getattr(array, "base", None) is not None:
+        array = array.base
+    return array
+
+
+def _reduce_views(arrays: Collection[Any]) -> Iterator[tuple[int, tuple[Any, ...]]]:
+    """Yield the address and recipe of each array in one block of memory.
+
+    The block starts as zeros, because what lies between the arrays may be another agent's input.
+    """
+    if any(array.dtype.hasobject for array in arrays):
+        return
+    starts, ends = zip(*map(byte_bounds, arrays), strict=True)
+    start = min(starts) - min(starts) % _ALIGNMENT
+    memory = Call(np.zeros, (max(ends) - start, "uint8"))
+    for array in arrays:
+        entries = array.view()  # the array itself would lead back to this recipe
+        offset = array.ctypes.data - start
+        yield id(array), (place_view, (entries, memory, offset, array.strides, array.flags.writeable))
