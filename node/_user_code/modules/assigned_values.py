@@ -4,6 +4,7 @@ import ast
 import contextlib
 import math
 import weakref
+from abc import ABCMeta
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator
 from dataclasses import dataclass
@@ -82,6 +83,36 @@ def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
         changeable = _sightings[module].containers if is_dynamic else used_by_imports
         assigned += _find_changed_variables(module, literals, changeable, set_by_modules)
     return list(dict.fromkeys(assigned))
+
+
+def list_changed_settings(modules: Collection[ModuleType]) -> list[str]:
+    """Return the assigned variables, and each literal of a module or its classes that has been replaced.
+
+    A module's own function, such as ``configure``, may have done that. The file lacks such a value too.
+    """
+    changed = list_assigned_variables(modules)
+    for module in filter(is_noted, modules):
+        changed += _find_replaced_literals(module, module.__name__, _parse(_sightings[module].text).body)
+    return list(dict.fromkeys(changed))
+
+
+def _find_replaced_literals(owner: object, label: str, body: list[ast.stmt]) -> Iterator[str]:
+    """Yield ``label.name`` for each attribute that differs from its literal in a module's or class's body."""
+    variables = vars(owner)
+    statements = [x for x in body if not isinstance(x, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)]
+    for name, literal in _read_literals(ast.Module(body=statements, type_ignores=[])).items():
+        value = variables.get(name, literal)
+        # Imports fill containers, and named tuples and slots hide their defaults, so neither tells anything.
+        is_wrapped = isinstance(owner, type) and not isinstance(value, int | float | str)
+        if not (is_wrapped or isinstance(literal, _CONTAINERS) or _is_literal(value, literal)):
+            yield f"{label}.{name}"
+    for x in body:
+        if isinstance(x, ast.ClassDef) and type(inner := variables.get(x.name)) in (type, ABCMeta):
+            yield from _find_replaced_literals(inner, f"{label}.{x.name}", x.body)
+
+
+def _is_literal(value: object, literal: object) -> bool:
+    return type(value) is type(literal) and repr(value) == repr(literal)  # the type spares a large `repr`
 
 
 def _find_changed_variables(

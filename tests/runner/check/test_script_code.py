@@ -15,10 +15,19 @@ LIBRARY = """
 from vicinal import Say
 
 SCALE = 1
+OFFSET = 0
+VERBOSE = False
+
+class Settings:
+    factor = 1
+
+def configure(offset):
+    global OFFSET
+    OFFSET = offset
 
 def scale(config):
     yield Say()
-    return SCALE
+    return SCALE * Settings.factor + OFFSET
 
 def read_x(config):
     yield Say()
@@ -90,6 +99,14 @@ def main():
     run("virtual", count, virtual=True, overrides={"synchrony.tick": 0.25})
     run("unfinished", give_up, lockstep=True)
     run("overflow", overflow, lockstep=True)
+    library.configure(2)
+    run("configured", library.scale, expected=3, lockstep=True)
+    library.configure(0)
+    library.Settings.factor = 3
+    run("class-attribute", library.scale, expected=3, lockstep=True)
+    library.Settings.factor = 1
+    library.VERBOSE = True
+    run("verbose", library.scale, expected=1, lockstep=True)
     library.SCALE = 2
     run("assigned", library.scale, expected=2, lockstep=True)
     run("wrong-assigned", library.scale, expected=1, lockstep=True)
@@ -119,6 +136,8 @@ def folder(tmp_path_factory):
         ("points", [], "replay", "__main__:Point"),
         ("async-points", [], "replay", "__main__:Point"),
         ("assigned", [], "outcome", "library.SCALE"),
+        ("configured", [], "outcome", "library.OFFSET"),
+        ("class-attribute", [], "outcome", "library.Settings.factor"),
         ("wrong-assigned", ["expected"], "outcome", "library.SCALE"),
     ],
 )
@@ -130,6 +149,14 @@ def test_check_keeps_the_verdict_and_says_what_it_cannot_repeat(folder, run, fai
     assert [name for name, check in checks.items() if check["verdict"] == "fail"] == failed
     assert checks[unrepeated]["verdict"] == "not checked"
     assert cause in checks[unrepeated]["reason"]
+
+
+def test_a_changed_variable_that_does_not_matter_leaves_nothing_unchecked(folder):
+    assert json.loads((folder / "verbose" / "meta.json").read_text())["assigned"] == ["library.VERBOSE"]
+    command = [sys.executable, "-m", "vicinal", "check", "verbose", "--json"]
+    done = subprocess.run(command, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, timeout=120)
+    verdicts = {check["name"]: check["verdict"] for check in json.loads(done.stdout)["lines"]}
+    assert (done.returncode, verdicts["replay"], verdicts["stored-result"]) == (0, "pass", "pass")
 
 
 def test_the_record_of_async_agents_is_in_seconds(folder):

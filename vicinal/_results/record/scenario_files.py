@@ -12,7 +12,7 @@ from vicinal._results.record.measurements.estimate_targets import write_estimate
 from vicinal._results.record.run_files.directory import FORMAT, describe_build, write_json
 from vicinal._results.record.run_files.stored_arrays import save_input_arrays
 from vicinal.errors import UserError
-from vicinal.node._user_code.modules.assigned_values import list_assigned_variables
+from vicinal.node._user_code.modules.assigned_values import list_changed_settings
 from vicinal.node._user_code.modules.bundle import digest_files
 from vicinal.node.secret_values import SECRET_TAG, SecretValues, locate_secret_values
 from vicinal.topologies._python_api.sources import PSEUDO_PATH
@@ -68,7 +68,7 @@ def _write_scenario_files(
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
     modules = [sys.modules[name] for name in loaded._bundle.modules if name in sys.modules]
-    assigned = list_assigned_variables(modules)  # the copies lack these values
+    assigned = list_changed_settings(modules)  # the copies lack these values
     if loaded._user_code_paths():
         from vicinal._results.record.run_files.stored_view import write_initial_view
 

@@ -101,13 +101,18 @@ def explain_unloadable_code(directory: Path) -> str | None:
 
     A scenario of the user's own agents loads without their script. The checks that need it say so one by one.
     """
-    if isinstance(assigned := read_meta(directory).get("assigned"), list):
-        names = format_name_list(list(map(str, assigned)))
-        return f"the program had changed {names}, and a run stores only the files of modules"
     path = directory / "resolved.json"
     text = path.read_text("utf-8", "replace") if path.is_file() else ""
     lost = explain_lost_code(*sorted(find_script_names([text])))
     return lost if lost and not names_users_function(read_json_object(path).get("mechanism")) else None
+
+
+def explain_lost_values(directory: Path) -> str | None:
+    """Return why the stored modules of a run may compute otherwise than they did in it, or None."""
+    if not isinstance(assigned := read_meta(directory).get("assigned"), list):
+        return None
+    names = format_name_list(list(map(str, assigned)))
+    return f"the program had changed {names}, and a run stores only the files of modules"
 
 
 def verify_archived_files(directory: Path) -> None:
