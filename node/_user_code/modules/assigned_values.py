@@ -8,6 +8,7 @@ from abc import ABCMeta
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -20,6 +21,24 @@ _ARITHMETIC = (ast.Constant, ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop)
 _NO_LITERAL = (ValueError, TypeError, ArithmeticError, RecursionError)
 # Code that uses one of these can set variables in ways that its text does not show.
 _DYNAMIC_NAMES = frozenset({"globals", "exec", "import_module", "__import__", "modules"})
+
+
+@dataclass(frozen=True)
+class _Outline:
+    """What a module's source says about its variables.
+
+    Attributes:
+        literals: the result of ``_read_literals``.
+        defaults: the result of ``_list_defaults``.
+        set_at_a_distance, used_at_import: the names that the functions so called yield.
+        is_dynamic: whether the module uses one of the ``_DYNAMIC_NAMES``.
+    """
+
+    literals: dict[str, object]
+    defaults: list[tuple[tuple[str, ...], object]]
+    set_at_a_distance: set[str]
+    used_at_import: set[str]
+    is_dynamic: bool
 
 
 @dataclass(frozen=True)
@@ -37,6 +56,18 @@ class _Sighting:
     text: bytes
     variables: dict[str, Any]
     containers: dict[str, str]
+
+    @cached_property
+    def outline(self) -> _Outline:
+        """Every stored run needs this, and reading a long module takes longer than a small run."""
+        tree = _parse(self.text)
+        return _Outline(
+            _read_literals(tree),
+            list(_list_defaults(tree.body)),
+            set(_list_names_set_at_a_distance(tree)),
+            set(_list_names_used_at_import(tree)),
+            not _DYNAMIC_NAMES.isdisjoint(_list_used_names(tree)),
+        )
 
 
 _sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDictionary()
@@ -68,18 +99,18 @@ def has_run_again(module: ModuleType) -> bool:
 
 def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
     """Return ``module.name`` for each variable of some modules that other code than theirs has set."""
-    trees = {module: _parse(_sightings[module].text) for module in modules if module in _sightings}
-    set_by_modules = {name for tree in trees.values() for name in _list_names_set_at_a_distance(tree)}
-    used_by_imports = {name for tree in trees.values() for name in _list_names_used_at_import(tree)}
-    is_dynamic = any(_DYNAMIC_NAMES.intersection(_list_used_names(tree)) for tree in trees.values())
+    outlines = {module: _sightings[module].outline for module in modules if module in _sightings}
+    set_by_modules = {name for outline in outlines.values() for name in outline.set_at_a_distance}
+    used_by_imports = {name for outline in outlines.values() for name in outline.used_at_import}
+    is_dynamic = any(outline.is_dynamic for outline in outlines.values())
     assigned = [
         f"{module.__name__}.{name}"
         for module in modules
         if not is_noted(module)
         for name in sorted(find_names_set_by_callers(module))
     ]
-    for module, tree in trees.items():
-        literals = {} if is_dynamic else _read_literals(tree)
+    for module, outline in outlines.items():
+        literals = {} if is_dynamic else outline.literals
         changeable = _sightings[module].containers if is_dynamic else used_by_imports
         assigned += _find_changed_variables(module, literals, changeable, set_by_modules)
     return list(dict.fromkeys(assigned))
@@ -92,27 +123,37 @@ def list_changed_settings(modules: Collection[ModuleType]) -> list[str]:
     """
     changed = list_assigned_variables(modules)
     for module in filter(is_noted, modules):
-        changed += _find_replaced_literals(module, module.__name__, _parse(_sightings[module].text).body)
+        defaults = _sightings[module].outline.defaults
+        changed += [
+            ".".join((module.__name__, *path)) for path, x in defaults if _is_replaced(module, path, x)
+        ]
     return list(dict.fromkeys(changed))
 
 
-def _find_replaced_literals(owner: object, label: str, body: list[ast.stmt]) -> Iterator[str]:
-    """Yield ``label.name`` for each attribute that differs from its literal in a module's or class's body."""
-    variables = vars(owner)
+def _is_replaced(module: ModuleType, path: tuple[str, ...], literal: object) -> bool:
+    """Return whether the variable at a path such as ``("Settings", "step")`` differs from its literal."""
+    value: object = module
+    for name in path:
+        if value is not module and type(value) not in (type, ABCMeta):  # an enum, say, wraps its literals
+            return False
+        value = vars(value).get(name, literal)
+    if len(path) > 1 and not isinstance(value, int | float | str):  # named tuples and slots hide defaults
+        return False
+    return type(value) is not type(literal) or repr(value) != repr(literal)
+
+
+def _list_defaults(body: list[ast.stmt]) -> Iterator[tuple[tuple[str, ...], object]]:
+    """Yield the path and the first value of each literal of a module and of its classes.
+
+    Containers are left out, because an import may fill them.
+    """
     statements = [x for x in body if not isinstance(x, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)]
     for name, literal in _read_literals(ast.Module(body=statements, type_ignores=[])).items():
-        value = variables.get(name, literal)
-        # Imports fill containers, and named tuples and slots hide their defaults, so neither tells anything.
-        is_wrapped = isinstance(owner, type) and not isinstance(value, int | float | str)
-        if not (is_wrapped or isinstance(literal, _CONTAINERS) or _is_literal(value, literal)):
-            yield f"{label}.{name}"
+        if not isinstance(literal, _CONTAINERS):
+            yield (name,), literal
     for x in body:
-        if isinstance(x, ast.ClassDef) and type(inner := variables.get(x.name)) in (type, ABCMeta):
-            yield from _find_replaced_literals(inner, f"{label}.{x.name}", x.body)
-
-
-def _is_literal(value: object, literal: object) -> bool:
-    return type(value) is type(literal) and repr(value) == repr(literal)  # the type spares a large `repr`
+        if isinstance(x, ast.ClassDef):
+            yield from (((x.name, *path), literal) for path, literal in _list_defaults(x.body))
 
 
 def _find_changed_variables(
