@@ -1,18 +1,13 @@
-"""Test that every exception under ``Raises:`` in a docstring exists, and that exports show a public name."""
+"""Test that every exception under ``Raises:`` in a docstring exists."""
 
 import ast
 import builtins
-import pickle
 import pkgutil
 import re
 import textwrap
-import traceback
 from pathlib import Path
 
 import pytest
-
-import vicinal
-from tests.structure.test_hints import PUBLIC_MODULES
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("broker", "node", "topologies", "vicinal")
@@ -94,19 +89,3 @@ def read():
     """
 '''
     assert find_unknown_exceptions(source, {"Stalled"}) == unknown
-
-
-@pytest.mark.extended("imports every mechanism")
-def test_each_exported_exception_has_a_public_path_and_is_pickled_by_it():
-    modules = [*map(pkgutil.resolve_name, PUBLIC_MODULES)]
-    exports = [getattr(module, name) for module in modules for name in module.__all__]
-    errors = [x for x in exports if isinstance(x, type) and issubclass(x, BaseException)]
-    assert vicinal.Failure in errors
-    assert [error for error in errors if "._" in error.__module__] == []
-    assert pickle.loads(pickle.dumps(errors)) == errors
-
-
-def test_a_traceback_shows_the_name_to_catch():
-    with pytest.raises(vicinal.ScenarioError) as caught:
-        vicinal.run("no-such-scenario.toml")
-    assert traceback.format_exception_only(caught.value)[0].startswith("vicinal.ScenarioError: ")

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
-from vicinal._base.public_names import exported_from
 from vicinal.errors import VicinalError
 
 _CREDENTIALS = re.compile(r"://[^\s\"]*@")
@@ -54,7 +53,6 @@ class Problem:
         return self
 
 
-@exported_from("vicinal")
 class ScenarioError(VicinalError):
     """A scenario cannot be used because of errors in the file or on the command line.
 
@@ -87,7 +85,6 @@ class UntraceableScenario(ScenarioError):
     """The scenario asks for a trace, which its other keys rule out."""
 
 
-@exported_from("vicinal.mechanisms")
 class Invalid(VicinalError):
     """Errors in a scenario, raised without the file's name. The loader converts it to ``ScenarioError``."""
 

@@ -7,7 +7,6 @@ import textwrap
 from collections.abc import Sequence
 from typing import Any
 
-from vicinal._base.public_names import exported_from
 from vicinal._show.python_progress import in_notebook
 from vicinal.errors import UserError, VicinalError
 from vicinal.node._user_code.imports import import_object
@@ -16,7 +15,6 @@ _SAVE_PAGE = 'save_page("run.html")'
 _GET_FAILURE = "import sys; failure = sys.last_value"
 
 
-@exported_from("vicinal")
 class Failure(AssertionError, VicinalError):
     """A condition does not hold, or an agent raised an exception or kept time from passing.
 
@@ -138,7 +136,6 @@ def _replace_advice(text: str, advice: str) -> str:
     return text.replace(advise_on_page(needs_trace=True), f"To watch it, pass trace=True, and then: {advice}")
 
 
-@exported_from("vicinal.agents")
 class Nondeterministic(AssertionError, VicinalError):
     """An agent's behaviour does not follow from the seed, so its runs cannot be replayed."""
 
