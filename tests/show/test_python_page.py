@@ -92,7 +92,8 @@ def cell(monkeypatch):
         outputs.append(data)
         return SimpleNamespace(update=display)
 
-    shell = SimpleNamespace(kernel=object())
+    history = SimpleNamespace(input_hist_parsed=[])
+    shell = SimpleNamespace(kernel=object(), user_ns={}, history_manager=history)
     monkeypatch.setitem(sys.modules, "IPython", SimpleNamespace(get_ipython=lambda: shell))
     monkeypatch.setitem(sys.modules, "IPython.display", SimpleNamespace(display=display))
     return outputs
