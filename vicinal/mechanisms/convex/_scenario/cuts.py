@@ -5,15 +5,15 @@ Times are whole milliseconds from the start of the plan.
 
 import itertools
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface.errors import invalid
+from vicinal.interface.errors import Invalid, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, STRICTEST
-from vicinal.mechanisms.convex._scenario.stays import locate_stay
+from vicinal.mechanisms.convex._scenario.stays import fits_whole_periods, locate_stay
 
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike
@@ -27,6 +27,9 @@ _SECOND, _MINUTE, _HOUR = 1000, 60_000, 3_600_000
 _COARSE_STAY_STEP = 5 * _MINUTE
 # As many as a day has coarse steps, so that no fleet costs a day's plan more.
 _MAX_STAY_CUTS = 288
+
+# The key of each vehicle that has a time of arrival or departure -> the result of ``locate_stay``.
+type _Stays = Mapping[str, Mapping[str, float]]
 
 
 @dataclass(frozen=True)
@@ -96,15 +99,24 @@ class TimedInputs:
         usual = grid.round_to_nearest(_list_usual_cuts(whole, usual_step, leader))
         edges = np.unique(np.concatenate([[0, grid.span], usual, *cuts.values()]))
         stays = self._locate_stays(whole)
-        fine = np.union1d(edges, [*_round_stays(stays, grid).values()])
-        if len(fine) > min(len(edges) + _MAX_STAY_CUTS, MAX_PERIODS + 1):
-            fine = np.union1d(edges, [*_round_stays(stays, replace(grid, step=_COARSE_STAY_STEP)).values()])
-        if (count := len(fine) - 1) > MAX_PERIODS:
+        stay_cuts = _round_stays(stays, grid)
+        if len(np.union1d(edges, [*stay_cuts.values()])) > min(len(edges) + _MAX_STAY_CUTS, MAX_PERIODS + 1):
+            stay_cuts = _round_stays(stays, replace(grid, step=_COARSE_STAY_STEP))
+        periods = _cut_at(whole, edges, stay_cuts.values())
+        if periods.count > MAX_PERIODS:
             finest = max(cuts, key=lambda key: len(cuts[key]), default="")
             cause = f"the rows of {finest}" if len(edges) > MAX_PERIODS + 1 else "arrivals and departures"
-            got = f"missing, and {cause} cut the plan into {count} periods, which are more than {MAX_PERIODS}"
-            raise invalid("environment.hours", got, _advise_fewer_periods(usual_step))
-        return replace(whole, offsets=tuple((fine / 1000).tolist()))
+            raise _too_many_periods(cause, periods, _advise_fewer_periods(usual_step))
+        tight = [
+            key for key, stay in stays.items() if not fits_whole_periods(self.devices[key], stay, periods)
+        ]
+        stay_cuts |= _to_milliseconds({key: stays[key] for key in tight})
+        periods = _cut_at(whole, edges, stay_cuts.values())
+        if periods.count > MAX_PERIODS:
+            cause = f"{len(tight)} vehicles that need their stays to the second, such as {tight[0]},"
+            advice = "fewer of them in one plan, or less energy for some, so that it fits a stay that is "
+            raise _too_many_periods(cause, periods, advice + "10 min shorter")
+        return periods
 
     def _cut_equally(self, whole: Periods, usual_step: float, cuts: Mapping[str, Array]) -> Periods:
         """Return the longest equal periods that divide the ``usual_step``, and have all ``cuts`` as edges."""
@@ -130,13 +142,31 @@ class TimedInputs:
             raise invalid("environment.hours", got, expected + _describe_usual_hours(usual_step))
         return whole.divide_equally(step / 1000, count)
 
-    def _locate_stays(self, periods: Periods) -> dict[str, int]:
-        """Return the key of each arrival and departure that is a time -> that time."""
-        return {
-            f"{key}.{name}": round(1000 * seconds)
-            for key, device in self.devices.items()
-            for name, seconds in locate_stay(key, device, periods, self.day_first).items()
+    def _locate_stays(self, periods: Periods) -> _Stays:
+        stays = {
+            key: locate_stay(key, device, periods, self.day_first) for key, device in self.devices.items()
         }
+        return {key: stay for key, stay in stays.items() if stay}
+
+
+def _cut_at(whole: Periods, edges: Array, times: Iterable[int]) -> Periods:
+    """Return the periods that end at the ``edges``, and at those ``times`` that lie within the plan."""
+    offsets = np.union1d(edges, np.clip([*times], 0, edges[-1]))
+    return replace(whole, offsets=tuple((offsets / 1000).tolist()))
+
+
+def _too_many_periods(cause: str, periods: Periods, advice: str) -> Invalid:
+    got = f"missing, and {cause} cut the plan into {periods.count} periods, which are more than {MAX_PERIODS}"
+    return invalid("environment.hours", got, advice)
+
+
+def _to_milliseconds(stays: _Stays) -> dict[str, int]:
+    """Return the key of each arrival and departure -> its time."""
+    return {
+        f"{key}.{name}": round(1000 * seconds)
+        for key, stay in stays.items()
+        for name, seconds in stay.items()
+    }
 
 
 def _to_offsets(unix_times: ArrayLike, whole: Periods) -> Array:
@@ -178,11 +208,11 @@ def _round_rows(key: str, series: TimeSeries, times: Array, grid: _Grid, start: 
     return cuts
 
 
-def _round_stays(stays: Mapping[str, int], grid: _Grid) -> dict[str, int]:
+def _round_stays(stays: _Stays, grid: _Grid) -> dict[str, int]:
     """Return the cut for each arrival and departure. A car charges only while it is there."""
     return {
         key: int(grid.round_up(time) if key.endswith(".arrive") else grid.round_down(time))
-        for key, time in stays.items()
+        for key, time in _to_milliseconds(stays).items()
     }
 
 

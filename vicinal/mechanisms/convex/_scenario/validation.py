@@ -137,7 +137,8 @@ def check_device(table: ScenarioTable) -> None:
         _DEVICE_CHECKS[kind](table)
 
 
-def _exceeds(first: float, second: float) -> bool:
+def exceeds(first: float, second: float) -> bool:
+    """Return whether ``first`` is larger than ``second`` by more than a rounding error."""
     return first - second > _BOUND_TOLERANCE * max(abs(first), abs(second))
 
 
@@ -154,7 +155,7 @@ def _check_vehicle(table: ScenarioTable) -> None:
         raise table.error("min_power", f"a number from 0 to power, which is {device['power']:g}")
     hours = math.fsum(table.hours[arrive:depart])
     max_energy = hours * device["power"] * device.get("efficiency", 1.0)
-    if _exceeds(device["energy"], max_energy):
+    if exceeds(device["energy"], max_energy):
         raise table.error(
             "energy",
             f"at most {max_energy:.12g}, which {hours:.6g} hours at power {device['power']:g} give",
@@ -167,7 +168,7 @@ def _check_battery(table: ScenarioTable) -> None:
         if not 0 <= device.get(name, 0.0) <= device["capacity"]:
             raise table.error(name, f"a number from 0 to the capacity, {device['capacity']:g}")
     max_energy = device["start"] + math.fsum(table.hours) * device["power"] * device.get("efficiency", 1.0)
-    if _exceeds(device.get("end", 0.0), max_energy):
+    if exceeds(device.get("end", 0.0), max_energy):
         raise table.error("end", f"at most {max_energy:.12g}, which charging in every period gives")
 
 
@@ -186,7 +187,7 @@ def _check_generator(table: ScenarioTable) -> None:
     ramps = table.values.get("ramp", math.inf) * (table.hours[:-1] + table.hours[1:]) / 2
     for period, ramp in enumerate(ramps, start=1):
         min_output, max_output = max(min_output - ramp, low[period]), min(max_output + ramp, high[period])
-        if _exceeds(min_output, max_output):
+        if exceeds(min_output, max_output):
             raise table.error(
                 "ramp", f"a ramp that can reach {low[period]:g} to {high[period]:g} in period {period}"
             )
@@ -194,7 +195,7 @@ def _check_generator(table: ScenarioTable) -> None:
         if any(len(point) != 2 for point in points) or (np.diff(points, axis=0)[:, 0] <= 0).any():
             raise table.error("points", "pairs [output, cost] with increasing outputs")
         run, rise = np.diff(points, axis=0).T
-        if any(map(_exceeds, rise / run, (rise / run)[1:])):
+        if any(map(exceeds, rise / run, (rise / run)[1:])):
             raise table.error("points", f"slopes that do not fall; {NOT_CONVEX_HINT}")
 
 
