@@ -3,8 +3,14 @@
 import math
 from dataclasses import dataclass
 
+# The seconds that a step may take if the run does not say.
+DEFAULT_STEP_SECONDS = 60.0
+# The shortest MQTT keep-alive in seconds. After 1.5 times this silence, the broker publishes the last will.
+MIN_KEEPALIVE_SECONDS = 30
 # MQTT stores the keep-alive in two bytes.
 _MAX_KEEPALIVE_SECONDS = 65_535
+# However short the steps, a broker that is merely busy must not lose its clients.
+_MIN_SILENCE_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,24 +21,38 @@ class Workload:
         message_mib: the size limit of one message, in MiB.
         step_seconds: the time for which an agent may compute without serving its connection, or None if the
             default timeouts suffice.
+        silence_seconds: the time within which a connection notices that the broker no longer answers, while
+            the event loop is free. None derives it from the step.
     """
 
     message_mib: int = 1
     step_seconds: float | None = None
+    silence_seconds: float | None = None
 
     def scale(self, limit: int) -> int:
         """Return a limit in bytes that was chosen for messages of 1 MiB, enlarged in proportion."""
         return limit * self.message_mib
 
-    def keepalive(self, default: int) -> int:
-        """Return an MQTT keep-alive in seconds that outlasts a step.
+    @property
+    def silence_limit(self) -> float:
+        """The seconds within which a silent connection counts as lost.
+
+        By default it is half a step, which leaves the other half to reconnect before the run gives up.
+        """
+        if self.silence_seconds is not None:
+            return self.silence_seconds
+        return max((self.step_seconds or DEFAULT_STEP_SECONDS) / 2, _MIN_SILENCE_SECONDS)
+
+    @property
+    def keepalive(self) -> int:
+        """An MQTT keep-alive in seconds that outlasts a step.
 
         A broker closes a connection after 1.5 keep-alives of silence, and a step may begin just before a
         ping is due. The step must therefore fit into half a keep-alive.
         """
         if self.step_seconds is None:
-            return default
-        return min(max(default, math.ceil(2 * self.step_seconds)), _MAX_KEEPALIVE_SECONDS)
+            return MIN_KEEPALIVE_SECONDS
+        return min(max(MIN_KEEPALIVE_SECONDS, math.ceil(2 * self.step_seconds)), _MAX_KEEPALIVE_SECONDS)
 
 
 DEFAULT_WORKLOAD = Workload()

@@ -126,7 +126,7 @@ def test_limits_grow_with_large_messages_and_long_steps(step, deadline, keepaliv
     workload = Workload(3, step)
     limits = {"max_payload": 3 * 4 << 20, "max_pending": 3 * 64 << 20, "write_deadline": f"{deadline}s"}
     assert access.nats_limits(workload) == limits
-    assert workload.keepalive(30) == keepalive
+    assert workload.keepalive == keepalive
 
 
 def test_a_mosquitto_password_file_verifies_the_password():

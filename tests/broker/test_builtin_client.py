@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from tests.broker.conftest import RUN, WAIT, Client, fake_server
 from vicinal._deploy.compose.certificates import CertificateAuthority
-from vicinal.broker import builtin_client, topics
+from vicinal.broker import topics
 from vicinal.broker._mqtt_packets import encode_connect, encode_publish_header, encode_subscribe
 from vicinal.broker.builtin_client import BuiltinTransport, _MqttStreamProtocol
 from vicinal.broker.cluster import TlsCredentials
@@ -391,13 +391,13 @@ async def test_a_server_of_another_protocol_is_unreachable():
 
 @pytest.mark.broker
 @pytest.mark.extended("waits for several keep-alives")
-@pytest.mark.parametrize("library", ["builtin"])
+@pytest.mark.parametrize("library", ["builtin", "aiomqtt"])
 async def test_pings_keep_a_silent_connection_open(connect, monkeypatch):
     a = await connect("a")
-    monkeypatch.setattr(builtin_client, "KEEPALIVE", 2)
+    monkeypatch.setattr("vicinal.broker.workload.MIN_KEEPALIVE_SECONDS", 2)
     b = await connect("b")
     await b.transport.subscribe([SAY_A])
-    # Without pings the broker ends the connection after 3 s, and without their answers the client after 4 s.
+    # Without pings the broker ends the connection after 3 s.
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(b.until(lambda: b.lost), 5.5)
     a.transport.publish(SAY_A, b"still there")

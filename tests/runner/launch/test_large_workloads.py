@@ -133,9 +133,9 @@ def test_the_step_timeout_limits_an_async_agent_s_cpu_time():
 
 
 def test_the_keepalive_outlasts_a_step_that_begins_just_before_a_ping():
-    keepalive = Workload(step_seconds=75).keepalive(30)
+    keepalive = Workload(step_seconds=75).keepalive
     assert keepalive + 75 <= 1.5 * keepalive
-    assert Workload().keepalive(30) == 30
+    assert Workload().keepalive == 30
 
 
 @pytest.mark.extended("starts real processes")
