@@ -15,6 +15,7 @@ from vicinal._results.judge.run_statistics import RunReports
 from vicinal._results.judge.tolerance_costs import clear_counts_to_tolerance
 from vicinal._results.record.recording.failed_record import FAILED_RECORD_REASON
 from vicinal._results.record.run_files.directory import read_meta
+from vicinal._results.record.run_files.stored_draws import use_stored_draws
 from vicinal.interface.errors import format_name_list
 
 if TYPE_CHECKING:
@@ -118,7 +119,8 @@ class RecordedRun:
 
     def _check_replay(self, outcome: OutcomeSpec) -> Check:
         """Run the protocol again, and check that it gives the stored outcome."""
-        return check_replay(outcome, self)
+        with use_stored_draws(self.directory):
+            return check_replay(outcome, self)
 
     def _judge_whole_network(self, seconds: float = 0.0) -> Result:
         """Evaluate the agents' final reports as the run itself did, which took ``seconds``."""
