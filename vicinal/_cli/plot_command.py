@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from vicinal._show.figures.canvas import FigureStyle
 
 FORMATS = ("png", "svg", "pdf")
+# The options that name a key of a sweep, each with what that key gets.
+SWEEP_ROLES = {"hue": "colours", "style": "line styles", "col": "columns of panels", "row": "rows of panels"}
 DESCRIPTION = """Plot recorded runs. A single run gets one line per agent, or quantile bands if it has more
 than 60 agents. Several runs get one line each and a legend. Lines differ in lightness and dash pattern, so
 figures work in greyscale and for colour-blind readers."""
@@ -25,6 +27,7 @@ EXAMPLES = """examples:
   vicinal plot runs/A runs/B runs/C --out compared.png        # compare runs in one figure
   vicinal plot runs/A runs/B --x bytes                        # error against the bytes sent
   vicinal plot runs/SWEEP --x rounds,seconds                  # the curves of sweep --curves
+  vicinal plot runs/SWEEP --x rounds --hue agent --col topology.generator
   vicinal plot runs/RUN --what allocations --agents a00,a07   # two agents only
   vicinal plot runs/RUN --what loads:cable,prices:cable       # one shared limit over the periods
   vicinal plot runs/RUN --what residuals --scale linear
@@ -59,8 +62,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="AXIS,...",
         help="horizontal axis of curves: rounds, messages, bytes, seconds, a world's steps, or world.NAME "
         "for a number that it records, such as its time; several give a panel each (default: rounds; seconds "
-        "for async agents; steps in an overview that has only those)",
+        "for async agents; steps in an overview that has only those). For a sweep's means, a key of its grid",
     )
+    for role, means in SWEEP_ROLES.items():
+        parser.add_argument(f"--{role}", metavar="KEY", help=f"the key of a sweep that gets the {means}")
     parser.add_argument(
         "--out",
         type=Path,
@@ -108,6 +113,9 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal._show.figures.canvas import PlotUnavailable, make_figure_style
 
     file_format, runs = select_output_format(arguments), arguments.runs
+    for role in SWEEP_ROLES:
+        if getattr(arguments, role) is not None:
+            raise UserError(f"--{role}: names a key of a sweep, but {runs[0]} is no sweep; omit it")
     stored = _find_deviate_output(runs)
     out = arguments.out
     if out is None:

@@ -23,6 +23,11 @@ def read_curves(axes):
     return [line.get_xydata().T.tolist() for line in axes.lines if line.get_transform() is axes.transData]
 
 
+def read_dashes(line):
+    """Return a line's dash pattern. Matplotlib's getter calls all patterns of one's own "--"."""
+    return line._unscaled_dash_pattern
+
+
 def read_levels(axes):
     """Return the heights of the horizontal rules."""
     return [line.get_ydata()[0] for line in axes.lines if line.get_transform() is axes.get_yaxis_transform()]
@@ -155,5 +160,5 @@ def _measure_length_inside(path, box):
 
 def _describe_look(handle):
     if hasattr(handle, "get_marker"):
-        return str((handle.get_color(), handle.get_marker()))
+        return str((handle.get_color(), handle.get_marker(), read_dashes(handle)))
     return str((handle.get_facecolor(), handle.get_hatch()))

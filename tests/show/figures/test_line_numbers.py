@@ -187,7 +187,7 @@ def test_a_band_fills_the_range_of_its_curves_and_a_group_without_any_keeps_its_
     assert [y for _, y in read_curves(axes)] == [[], [90, 0.5], [90, 7], [90, 2]]
     assert read_corners(*axes.collections) == {(0, 90), (1, 0.5), (1, 7)}
     assert read_numbers(read_caption(axes)) == [1, 4]
-    assert read_numbers(bands.describe_group("", ["passed"] * 4, without_curve=1)) == [1]
+    assert read_numbers(bands.describe_setbacks(["passed"] * 4, without_curve=1)) == [1]
 
 
 @pytest.mark.parametrize(("curve", "scale"), [([8, 0], "linear"), ([1, 0.5], "log")])
@@ -208,7 +208,7 @@ def test_a_long_band_keeps_every_swing_of_a_cycle():
         ([([1, 1, 1],), ([1, -4000, 1],), ([1, 5000, 1e6], "failed")], [("*", 2, 8000)]),
         ([([-2, 1e6], "failed"), ([5, -1e6], "failed")], [("*", 1, 2000), ("*", 1, -2000)]),
         ([([1, 1, 1],), ([2, 2000], "failed")], [("x", 1, 2000)]),
-        ([([0, 1e6], "not converged"), ([0, 0],)], []),
+        ([([0, 1e6], "not converged"), ([0, 0],)], [("o", 1, 1e6)]),
         ([([1] * 101,), ([2] * 98,), ([3] * 97,)], [("|", 96, 3)]),
     ],
 )
@@ -218,7 +218,9 @@ def test_runs_are_marked_where_they_diverge_fail_or_end_early(axes, runs, marks)
     assert [(point.get_marker(), *point.get_xydata()[0]) for point in points] == marks
     caption = read_caption(axes)
     explained = {
-        mark for mark, word in {"*": "diverged", "x": "failed", "|": "earlier"}.items() if word in caption
+        mark
+        for mark, word in {"*": "diverged", "x": "failed", "|": "earlier", "o": "not conv"}.items()
+        if word in caption
     }
     assert explained == {mark for mark, _, _ in marks}
     assert read_numbers(caption) == [len(runs)]

@@ -16,9 +16,9 @@ from tests.show.figures.inspection import (
     read_ticks,
 )
 from vicinal._show.figures.canvas import make_figure_style
-from vicinal._show.figures.figure import MAX_RUNS
-from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure, require_few_combinations
-from vicinal._studies.sweep.plotting.figure import MAX_LINES, build_metric_figure
+from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure
+from vicinal._studies.sweep.plotting.figure import build_metric_figure
+from vicinal._studies.sweep.plotting.key_roles import MAX_COLOURS
 from vicinal._studies.sweep.plotting.statistics import summarise_by_parameters
 
 
@@ -60,11 +60,11 @@ def test_positive_values_over_decades_get_a_logarithmic_axis(values, scale, expe
     assert (axes.get_xscale(), axes.get_yscale(), axes.get_legend()) == (*expected, None)
 
 
-@pytest.mark.parametrize("count", [MAX_LINES, MAX_LINES + 1])
+@pytest.mark.parametrize("count", [MAX_COLOURS, MAX_COLOURS + 1])
 def test_a_figure_says_if_it_omits_lines(count):
     (axes,) = plot([row({"k": 1, "m": m}, y=m or None) for m in range(count)], "y").axes
-    assert len(axes.containers) == MAX_LINES
-    assert [f"of {count}" in text for text in read_notes(axes.figure)].count(True) == count - MAX_LINES
+    assert len(axes.containers) == MAX_COLOURS
+    assert [f"of {count}" in text for text in read_notes(axes.figure)].count(True) == count - MAX_COLOURS
 
 
 def test_a_metric_that_no_run_has_is_called_missing():
@@ -147,18 +147,12 @@ def recorded_curve(name, values=(4.0, 2.0), x="rounds"):
         ([recorded_curve("p") | recorded_curve("q", x="seconds")], {"x": "rounds"}, "no rounds"),
         ([error_curve(label="apples"), error_curve(label="pears")], {"x": "rounds"}, "apples.*pears"),
         ([recorded_curve("p"), recorded_curve("p", [1, -1])], {"x": "rounds", "scale": "log"}, "negative"),
-        ([error_curve()] * (MAX_RUNS + 1), {"x": "rounds"}, "combinations"),
+        ([error_curve()] * (MAX_COLOURS + 1), {"x": "rounds"}, "combinations"),
     ],
 )
 def test_a_figure_that_the_rows_cannot_give_is_refused(columns, options, cause):
     with pytest.raises(vicinal.UserError, match=cause):
         plot([row({"k": k}, own) for k, own in enumerate(columns)], **options)
-
-
-def test_as_many_curves_as_can_be_told_apart_are_accepted():
-    require_few_combinations(MAX_RUNS)
-    with pytest.raises(vicinal.UserError, match=str(MAX_RUNS + 1)):
-        require_few_combinations(MAX_RUNS + 1)
 
 
 def test_a_table_without_rows_or_without_seeds_is_refused():
@@ -204,8 +198,9 @@ def test_without_an_error_each_recorded_number_is_drawn_against_an_axis_that_it_
     ("functions", "names"), [(["m:f", "m:g"], ["f", "g"]), (["m:f", "n:f"], ["m:f", "n:f"])]
 )
 def test_names_in_the_legend_are_shortened_only_while_they_differ(functions, names):
-    rows = [row({"mechanism.function": f, "a.k": 1, "b.k": 2, "b.m": 3}, error_curve()) for f in functions]
-    assert read_legend(plot(rows, x="rounds")) == [f"{name}, a.k = 1, b.k = 2, m = 3" for name in names]
+    keys = [{"mechanism.function": f, "a.k": n, "b.k": n, "b.m": n} for n, f in enumerate(functions)]
+    legend = read_legend(plot([row(values, error_curve()) for values in keys], x="rounds"))
+    assert legend == [f"{name}, a.k = {n}, b.k = {n}, m = {n}" for n, name in enumerate(names)]
 
 
 def test_the_commands_figure_has_the_means():

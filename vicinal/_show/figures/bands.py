@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal._show.figures.canvas import GREY, choose_look, is_narrow
+from vicinal._show.figures.canvas import GREY, SeriesLook, adapt_colour, choose_look, is_narrow
 from vicinal._show.figures.lines import choose_scale, draw_styled_run_line, mark_zero
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ _MAX_MAGNITUDE = 1e100  # the margins and ticks of a longer axis could overflow
 # A run ends early if it covers less than this part of its group's longest. Random delays make up the rest.
 _EARLY_FRACTION = 0.97
 _MAX_POINTS = 2000  # of a median, unless one of its runs has more
-_MARKS = {"|": "| ended earlier", "x": "× failed", "*": "★ diverged"}
+_MARKS = {"|": "| ended earlier", "o": "○ not converged", "x": "× failed", "*": "★ diverged"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,12 +71,18 @@ def compute_band(lines: Sequence[RunLine], *, log: bool) -> Band:
     return Band(x, np.median(values, axis=0), values.mean(axis=0), values.min(axis=0), values.max(axis=0))
 
 
-def describe_group(label: str, endings: Sequence[RunEnding], without_curve: int = 0) -> str:
+def describe_group(label: str, endings: Sequence[RunEnding]) -> str:
     """Return a group's entry in the legend, given how each of its runs ended."""
+    setbacks = describe_setbacks(endings)
+    return f"{label} ({setbacks})" if setbacks else label
+
+
+def describe_setbacks(endings: Sequence[RunEnding], without_curve: int = 0) -> str:
+    """Return a text such as "2 of 5 failed", or "" if all runs have passed and have a curve."""
     notes = [f"{endings.count(x)} of {len(endings)} {x}" for x in sorted(set(endings)) if x != "passed"]
     if without_curve:
         notes.append(f"{without_curve} without a curve")
-    return f"{label} ({', '.join(notes)})" if notes else label
+    return ", ".join(notes)
 
 
 def draw_bands(
@@ -86,41 +92,73 @@ def draw_bands(
     center: str = "median",
     tolerances: Collection[float | None] = (),
 ) -> None:
-    """Draw a band with its median or mean for each group. Mark the runs that end early, fail or diverge.
+    """Draw a band with its median or mean for each group, and a caption. See ``BandPainter``."""
+    painter = BandPainter([line for lines in groups for line in lines], scale, center, tolerances)
+    painter.draw(axes, groups, [choose_look(k) for k in range(len(groups))])
+    painter.write_caption(axes)
 
-    Errors come with their runs' ``tolerances``, below which a logarithmic axis shows 0.
+
+class BandPainter:
+    """Draws bands on one vertical scale, in one panel or several. It marks the runs that end early, do not
+    converge, fail or diverge.
+
+    Args:
+        lines: the curves of all panels.
+        tolerances: those of the runs if the curves are errors. Below them, a logarithmic axis shows 0.
     """
-    drawn = [line for lines in groups for line in lines if line.x.size]
-    log = choose_scale([line.y for line in drawn], scale) == "log"
-    if log:
-        axes.set_yscale("log")
-    ceiling = _find_ceiling(drawn, log=log)
-    floor = mark_zero(axes, [line.y for line in drawn], tolerances) if log else -ceiling
-    marks: set[str] = set()
-    for k, lines in enumerate(groups):
-        clipped = [_clip_line(line, floor, ceiling) for line in lines if line.x.size]
-        if clipped:
-            band = compute_band(clipped, log=log)
-            _draw_band(axes, k, band, band.median if center == "median" else _cut_mean(band, ceiling))
-            marks |= _mark_endings(axes, k, clipped, ceiling)
-        else:
-            draw_styled_run_line(axes, k, [], np.empty(0))  # for the legend
-    _write_caption(axes, groups, marks, center)
+
+    def __init__(
+        self, lines: Sequence[RunLine], scale: str, center: str, tolerances: Collection[float | None] = ()
+    ) -> None:
+        drawn = [line for line in lines if line.x.size]
+        self._curves = [line.y for line in drawn]
+        self._log = choose_scale(self._curves, scale) == "log"
+        self._ceiling = _find_ceiling(drawn, log=self._log)
+        self._center = center
+        self._tolerances = tolerances
+        self._marks: set[str] = set()
+        self._counts: set[int] = set()
+
+    def draw(self, axes: Axes, groups: Sequence[Sequence[RunLine]], looks: Sequence[SeriesLook]) -> None:
+        """Draw the groups of one panel."""
+        ceiling = self._ceiling
+        if self._log:
+            axes.set_yscale("log")
+        floor = mark_zero(axes, self._curves, self._tolerances) if self._log else -ceiling
+        # Where lines of one colour differ in their dashes, the edges of bands would be taken for lines.
+        has_edges = len({look.dashes for look in looks}) == len({look.colour for look in looks}) == len(looks)
+        for k, (lines, look) in enumerate(zip(groups, looks, strict=True)):
+            self._counts.add(len(lines))
+            clipped = [_clip_line(line, floor, ceiling) for line in lines if line.x.size]
+            if not clipped:
+                draw_styled_run_line(axes, k, [], np.empty(0), look)  # for the legend
+                continue
+            band = compute_band(clipped, log=self._log)
+            _draw_band(axes, band, look, has_edges=has_edges)
+            middle = band.median if self._center == "median" else _cut_mean(band, ceiling)
+            draw_styled_run_line(axes, k, band.x, middle, look)
+            self._marks |= _mark_endings(axes, look.colour, clipped, ceiling)
+
+    def describe_bands(self) -> str:
+        """Return what the lines and bands that have been drawn show."""
+        counts = sorted(self._counts)
+        runs = f"{counts[0]} to {counts[-1]}" if len(counts) > 1 else str(counts[0])
+        return "one run each" if counts == [1] else f"{self._center} and range of {runs} runs"
+
+    def list_marks(self) -> list[str]:
+        """Return each kind of mark that has been drawn, with its meaning."""
+        return [text for mark, text in _MARKS.items() if mark in self._marks]
+
+    def write_caption(self, axes: Axes) -> None:
+        """Explain the bands and the marks above the panel's right corner."""
+        parts = (self.describe_bands(), "   ".join(self.list_marks()))
+        caption = ("\n" if is_narrow(axes) else "   ").join(filter(None, parts))
+        axes.set_title(caption, loc="right", fontsize="small", color=GREY)
 
 
 def _cut_mean(band: Band, ceiling: float) -> Vector:
     """Return the mean, with NaN from where a run has diverged, since that run's values are clipped."""
     return np.where(np.isclose(np.maximum(band.high, -band.low), ceiling, atol=0), np.nan, band.mean)
-
-
-def _write_caption(axes: Axes, groups: Sequence[Sequence[RunLine]], marks: set[str], center: str) -> None:
-    """Explain the bands and the marks above the panel's right corner."""
-    counts = sorted({len(lines) for lines in groups})
-    runs = f"{counts[0]} to {counts[-1]}" if len(counts) > 1 else str(counts[0])
-    lines = "one run each" if counts == [1] else f"{center} and range of {runs} runs"
-    key = "   ".join(text for mark, text in _MARKS.items() if mark in marks)
-    caption = ("\n" if is_narrow(axes) else "   ").join(filter(None, (lines, key)))
-    axes.set_title(caption, loc="right", fontsize="small", color=GREY)
 
 
 def remove_captions(all_axes: Sequence[Axes]) -> None:
@@ -162,35 +200,31 @@ def _clip_line(line: RunLine, floor: float, ceiling: float) -> RunLine:
     return RunLine(line.x[:end], line.y[:end].clip(floor, ceiling), line.ending)
 
 
-def _draw_band(axes: Axes, k: int, band: Band, middle: Vector) -> None:
-    look = choose_look(k)
+def _draw_band(axes: Axes, band: Band, look: SeriesLook, *, has_edges: bool) -> None:
     if (band.low < band.high).any():
         axes.fill_between(band.x, band.low, band.high, color=look.colour, alpha=0.16, linewidth=0)
         # The edges repeat the middle line's dashes, by which overlapping bands are told apart in greyscale.
-        for edge in (band.low, band.high):
+        for edge in (band.low, band.high) if has_edges else ():
             axes.plot(band.x, edge, color=look.colour, linewidth=0.45, linestyle=look.dashes)
-    draw_styled_run_line(axes, k, band.x, middle)
 
 
-def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) -> set[str]:
-    """Mark where runs diverge, fail or end before the last of their group. Return the markers used."""
-    style: dict[str, Any] = {
-        "color": choose_look(k).colour,
-        "markersize": 7,
-        "clip_on": False,
-        "zorder": 4,
-    }
+def _mark_endings(axes: Axes, colour: str, lines: Sequence[RunLine], ceiling: float) -> set[str]:
+    """Mark the end of each run that has not passed, or ends before its group. Return the markers used."""
     last = max(line.x[-1] for line in lines)
     used = set()
     for line in lines:
+        style: dict[str, Any] = {"color": colour, "markersize": 7, "markeredgewidth": 1.3}
         if abs(line.y[-1]) >= ceiling:
             marker = "*"
         elif line.ending == "failed":
             marker = "x"
+        elif line.ending == "not converged":
+            marker = "o"
+            style |= {"markersize": 4.5, "markeredgewidth": 0.9, "markerfacecolor": adapt_colour("white")}
         elif line.x[-1] < _EARLY_FRACTION * last:
             marker = "|"
         else:
             continue
-        axes.plot(line.x[-1], line.y[-1], linestyle="none", marker=marker, markeredgewidth=1.3, **style)
+        axes.plot(line.x[-1], line.y[-1], linestyle="none", marker=marker, clip_on=False, zorder=4, **style)
         used.add(marker)
     return used

@@ -295,11 +295,15 @@ def draw_error_bands(
     scale: str,
     label: str,
     tolerances: set[float | None],
-    center: str = "median",
 ) -> None:
-    """Draw each group's errors as a median or mean with a band, and a line at any common tolerance."""
+    """Draw each group's errors as a median with a band, and a line at any common tolerance."""
     scale = choose_scale([x.y for lines in groups for x in lines], scale, are_errors=True)
-    draw_bands(axes, groups, scale, center, tolerances)
+    draw_bands(axes, groups, scale, "median", tolerances)
+    finish_error_bands(axes, inches, label, tolerances)
+
+
+def finish_error_bands(axes: Axes, inches: float, label: str, tolerances: set[float | None]) -> None:
+    """Give a panel of errors its label, its grid, and a line at any common tolerance."""
     if len(tolerances) == 1:
         _draw_tolerance(axes, *tolerances)
     label_y_axis(axes, label, inches)

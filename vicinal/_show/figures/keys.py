@@ -64,6 +64,13 @@ def build_legend(
     return legend
 
 
+def measure_columns(names: Sequence[str], columns: int, handle_length: float) -> float:
+    """Return the inches that ``build_legend`` needs to put these names in so many columns."""
+    texts = sum(map(max, np.array_split([measure_width(name) for name in names], columns)))
+    spaces = columns * (handle_length + _HANDLE_GAP) + (columns - 1) * _COLUMN_GAP + 2 * _BORDER
+    return float(texts + spaces * find_font_size() / 72)
+
+
 def _count_columns(widths: Sequence[float], room: float, gap: float, max_columns: int) -> int:
     """Return the most columns in which entries of these widths fit into the room."""
     for count in range(min(max_columns, len(widths)), 1, -1):
@@ -96,7 +103,7 @@ def add_to_key(axes: Axes, text: str, **style: Any) -> None:
     from matplotlib.lines import Line2D
 
     style = {"solid_capstyle": "butt"} | style
-    entries = _take_key_entries(axes) | {text: Line2D([], [], **style)}
+    entries = take_key_entries(axes) | {text: Line2D([], [], **style)}
     _draw_key(axes, entries, max_columns=1, inches=np.inf, loc="best").set_in_layout(False)
 
 
@@ -109,7 +116,7 @@ def rename_in_key(axes: Axes, old: str, new: str) -> None:
 
 def move_key(axes: Axes, inches: float, **placement: Any) -> Legend | None:
     """Draw a panel's key anew at another place, at most this wide. Return it, or None if there is none."""
-    entries = _take_key_entries(axes)
+    entries = take_key_entries(axes)
     return _draw_key(axes, entries, inches=inches, **placement) if entries else None
 
 
@@ -119,7 +126,7 @@ def _find_key(axes: Axes) -> Legend | None:
     return next((x for x in axes.artists if isinstance(x, Legend) and x.get_label() == _KEY), None)
 
 
-def _take_key_entries(axes: Axes) -> dict[str, Any]:
+def take_key_entries(axes: Axes) -> dict[str, Any]:
     """Remove a panel's key, and return its handles by their texts."""
     if (key := _find_key(axes)) is None:
         return {}

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 MARGIN = 0.06  # at each edge of a figure, and around each of its parts
 _TICK_INCHES = 0.1  # between a panel and the labels of its ticks
 _TITLE_GAP = 0.08
+_COLUMN_GAP = 0.2  # between panels that stand side by side
 _UPRIGHT_NAME_INCHES = 1.5  # a longer name below a panel wraps, if its neighbours leave room
 
 _NAME_SPACING = 1.15  # the least distance between the names along an axis, in lines
@@ -42,11 +43,23 @@ class Margins(NamedTuple):
 
 
 def estimate_margins(panels: Sequence[Axes]) -> Margins:
-    """Return the room that the labels on either side will leave the panels, which are aligned."""
+    """Return the room that the labels on either side will leave each of the panels, which are aligned."""
     left = MARGIN + max(map(_measure_left_side, panels))
     right = MARGIN + max(map(_measure_right_side, panels))
     width = panels[0].figure.bbox.width / panels[0].figure.dpi
-    return Margins(left, right, max(width - left - right, width / 4))
+    columns = _count_columns(panels[0])
+    room = max(width - left - right - (columns - 1) * _COLUMN_GAP, width / 4)
+    return Margins(left, right, room / columns)
+
+
+def _count_columns(axes: Axes) -> int:
+    grid = axes.get_gridspec()
+    return 1 if grid is None else grid.ncols
+
+
+def _find_row(axes: Axes) -> int:
+    cell = axes.get_subplotspec()
+    return 0 if cell is None else cell.rowspan.start
 
 
 def fit_texts(
@@ -61,12 +74,16 @@ def fit_texts(
     inches = 2 * MARGIN + sum(map(measure_legend, figure.legends))
     for text in figure.texts:
         inches += MARGIN + _wrap(text, figure.get_figwidth() - 2 * MARGIN)
-    for axes, taken in zip(panels, above or [0.0] * len(panels), strict=True):
-        inches += 2 * MARGIN + _fit_above(axes, margins, taken) + _fit_below(axes, margins)
-    heights = [_find_needed_height(axes, height) for axes, height in zip(panels, heights, strict=True)]
+    around: dict[int, float] = {}  # by the row of panels
+    needed: dict[int, float] = {}
+    for axes, height, taken in zip(panels, heights, above or [0.0] * len(panels), strict=True):
+        row = _find_row(axes)
+        texts = 2 * MARGIN + _fit_above(axes, margins, taken) + _fit_below(axes, margins)
+        around[row] = max(around.get(row, 0.0), texts)
+        needed[row] = max(needed.get(row, 0.0), _find_needed_height(axes, height))
     if (grid := panels[0].get_gridspec()) is not None:
-        grid.set_height_ratios(heights)
-    figure.set_figheight(max(figure.get_figheight(), inches + sum(heights)))
+        grid.set_height_ratios(list(needed.values()))
+    figure.set_figheight(max(figure.get_figheight(), inches + sum(around.values()) + sum(needed.values())))
 
 
 def label_positions(axis: Axis, names: Sequence[str], inches: float) -> None:
@@ -105,6 +122,8 @@ def _fit_above(axes: Axes, margins: Margins, taken: float) -> float:
     if axes.yaxis.get_major_formatter().get_offset():
         inches += measure_height("1e6")
     room = axes.figure.bbox.width / axes.figure.dpi - margins.left - 2 * MARGIN
+    if _count_columns(axes) > 1:
+        room = margins.panel
     caption = find_title(axes, "right")
     caption_inches = _wrap(caption, margins.panel)
     caption_row = inches

@@ -12,6 +12,7 @@ from vicinal._show.figures.canvas import (
     GREY,
     UNNAMED_RUN,
     CurveLabel,
+    SeriesLook,
     adapt_colour,
     choose_look,
     dark_to_light_colours,
@@ -97,9 +98,11 @@ def draw_series_comparison(
     label_y_axis(axes, every[0].axis, inches)
 
 
-def draw_styled_run_line(axes: Axes, k: int, x: ArrayLike, y: NDArray[np.float64]) -> Line2D:
-    """Draw and return the line of the k-th run, with its own colour, dash pattern and marker."""
-    look = choose_look(k)
+def draw_styled_run_line(
+    axes: Axes, k: int, x: ArrayLike, y: NDArray[np.float64], look: SeriesLook | None = None
+) -> Line2D:
+    """Draw and return the line of the k-th run, by default with its own colour, dash pattern and marker."""
+    look = look or choose_look(k)
     (line,) = axes.plot(
         x,
         y,

@@ -1,9 +1,11 @@
 """The Python interface for the figures of a sweep: ``vicinal.plot_sweep``."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import choose_spelling, spell_option
@@ -25,6 +27,7 @@ from vicinal._studies.sweep.options import (
 )
 from vicinal._studies.sweep.plotting.curve_figure import build_curve_figure
 from vicinal._studies.sweep.plotting.figure import build_metric_figure, order_keys
+from vicinal._studies.sweep.plotting.panel_grid import Arrangement
 from vicinal._studies.sweep.plotting.plot_keys import (
     find_replaced_key,
     find_table_labels,
@@ -52,6 +55,7 @@ from vicinal.interface.suggestions import did_you_mean
 
 if TYPE_CHECKING:
     import pyarrow as pa
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
     from vicinal._studies.sweep.running.cell import MetricsRow
@@ -62,6 +66,11 @@ def plot_sweep(
     metrics: str | Sequence[str] | None = None,
     *,
     x: str | Sequence[str] | None = None,
+    hue: str | None = None,
+    style: str | None = None,
+    col: str | None = None,
+    row: str | None = None,
+    ax: Any = None,
     interval: str = "student",
     out: str | Path | None = None,
     width: float | str | None = None,
@@ -74,6 +83,13 @@ def plot_sweep(
     """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, or its curves, and
     return the matplotlib figure.
 
+    Each key that varies gets one means: a colour, a line style or a panel. By default ``agent`` gets the
+    colours, or else the key with the most values. One more key gets line styles, if it has up to four values.
+    The others get panels, ``graph`` first, and these share their axes. A key that follows from another, as in
+    a table of each algorithm's best step, is named beside it. A figure has up to 28 colours, and 24 panels
+    for each metric. Beyond that, it says which means it leaves out, and refuses curves.
+
+    A curve ends in a circle for each run that has not converged, and in a cross for each that has failed.
     A mean that leaves out runs is hollow, and has a cross above the panel. Those runs are often the slowest,
     so no line joins it. A star marks a mean that is infinite, or over 1e12 and over 1e12 times the smallest
     in its panel.
@@ -82,16 +98,22 @@ def plot_sweep(
         runs: the frame from ``sweep``, some of its rows, or the sweep's directory, even if the sweep was
             killed. If you join several frames, give each a column with one value, as in
             ``table.assign(n=20)``. It then acts as a key.
-        metrics: the columns or recorded names to plot, each in its own panel. Curves are by default those
+        metrics: the columns or recorded names to plot, each in its own panels. Curves are by default those
             of the error. ``kept``, or ``passed``, is the share of the runs that passed, with Wilson's
             interval. A run that raised an error counts as not passed. A column of truth values gets that
             interval too.
-        x: the key on the horizontal axis; by default the first besides ``agent`` and ``graph``. The others
-            get lines. It may also be ``agents``, a column from the sweep's ``metrics``, or one that you have
-            added. A key that only sets that column, as ``n`` sets ``agents``, then gets no lines.
+        x: the key on the horizontal axis; by default the first besides ``agent`` and ``graph``.
+            It may also be ``agents``, a column from the sweep's ``metrics``, or one that you have
+            added. A key that only sets that column, as ``n`` sets ``agents``, then gets no means.
             With ``rounds``, ``messages``, ``bytes``, ``seconds`` or ``steps``, or several of them, the figure
             shows the curves of ``sweep(curves=True)`` instead: a median with a band for each combination.
             So it does with ``world.NAME``, a number that the world records, such as its time.
+        hue, style, col, row: the key that gets the colours, the line styles, or the columns or rows of
+            panels, as in seaborn. It may also be ``agents``, ``seed`` or a column that you have added. The
+            keys that you do not name take the means that remain. Columns wrap if the figure is too narrow.
+        ax: matplotlib axes to draw on, or as many as there are panels, which are filled row by row. The
+            first gets the legend, and they share what you have made them share. On the axes of one figure,
+            a value keeps its colour from call to call. The function then returns ``ax``.
         interval: ``student`` or ``bootstrap``.
         out: the file to write (.pdf, .svg or .png).
         width, font, font_size, headline, scale: as for ``plot``.
@@ -128,20 +150,50 @@ def plot_sweep(
     _require_choice("interval", interval, INTERVAL_METHODS)
     _require_choice("center", center, ("median", "mean"))
     metrics = [metrics] if isinstance(metrics, str) else metrics
+    arrangement = Arrangement(_read_roles(table, hue=hue, style=style, col=col, row=row), _list_axes(ax))
+    if ax is not None:
+        _refuse_figure_options(out=out, width=width, font=font, font_size=font_size)
     if x is None or (isinstance(x, str) and not _means_curves(table, x, metrics or ())):
         if center == "median":
             raise UserError('center median: metrics are drawn as means; it is for curves, as with x="rounds"')
         title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
+        if not metrics and len(arrangement.axes) == 1:
+            metrics = _choose_default_metrics(table)[:1]
         build = partial(_build_means, table, x, _select_metrics(table, metrics), interval, title)
     else:
         build = partial(_build_curves, table, parse_axes(x), metrics or (), center or "median")
     with report_unwritable(out), as_user_error(canvas.PlotUnavailable):
-        style = canvas.make_figure_style(width, font, font_size, headline=headline, scale=scale)
-        with canvas.use_style(style.rc_params):
-            figure = build(style)
+        look = canvas.make_figure_style(width, font, font_size, headline=headline, scale=scale)
+        with canvas.use_style(look.rc_params if ax is None else {}):
+            figure = build(look, arrangement)
             if out is not None:
-                canvas.save_figure(figure, out, style.dpi)
-    return offer_to_notebook(figure, is_saved=out is not None)
+                canvas.save_figure(figure, out, look.dpi)
+    return offer_to_notebook(figure, is_saved=out is not None) if ax is None else ax
+
+
+def _read_roles(table: pa.Table, **roles: str | None) -> Mapping[str, str]:
+    """Return the user's key for each role that has one. Raise ``UserError`` if the table lacks it."""
+    sizes = ["agents"] if "agents" in table.column_names else []
+    for role, key in roles.items():
+        _require_choice(role, key, [*list_grid_keys(table), *list_added_columns(table), *sizes, "seed"])
+    return {role: key for role, key in roles.items() if key is not None}
+
+
+def _list_axes(ax: Any) -> list[Axes]:
+    if ax is None:
+        return []
+    from matplotlib.axes import Axes
+
+    listed = list(np.ravel(ax))
+    if not listed or not all(isinstance(axes, Axes) for axes in listed):
+        raise UserError(f"ax: got {ax!r:.100}; expected matplotlib's axes, or a list or array of them")
+    return listed
+
+
+def _refuse_figure_options(**options: object) -> None:
+    for name, value in options.items():
+        if value is not None:
+            raise UserError(f"plot_sweep(ax=..., {name}=...): the axes already have a figure; omit one")
 
 
 def _means_curves(table: pa.Table, x: str, metrics: Sequence[str]) -> bool:
@@ -155,12 +207,17 @@ def _means_curves(table: pa.Table, x: str, metrics: Sequence[str]) -> bool:
 
 
 def _build_curves(
-    table: pa.Table, axes: Sequence[str], metrics: Sequence[str], center: str, style: canvas.FigureStyle
+    table: pa.Table,
+    axes: Sequence[str],
+    metrics: Sequence[str],
+    center: str,
+    style: canvas.FigureStyle,
+    arrangement: Arrangement,
 ) -> Figure:
     rows, keys = table.to_pylist(), list_grid_keys(table)
     keys += find_table_labels(rows, keys, list_added_columns(table), None)
-    warn_if_pooled(rows, keys)
-    return build_curve_figure(rows, keys, axes, style, metrics, center)
+    warn_if_pooled(rows, [*keys, *arrangement.chosen.values()])
+    return build_curve_figure(rows, keys, axes, style, metrics, center, arrangement)
 
 
 def _build_means(
@@ -170,6 +227,7 @@ def _build_means(
     interval: str,
     title: str,
     style: canvas.FigureStyle,
+    arrangement: Arrangement,
 ) -> Figure:
     rows, keys, added = table.to_pylist(), list_grid_keys(table), list_added_columns(table)
     curve_axes = X_AXES if CURVE_COLUMNS[0] in table.column_names else ()
@@ -185,13 +243,24 @@ def _build_means(
             keys.remove(replaced)
             title += f" over {replaced}"
         keys.append(x)
-    keys = order_keys(keys, x)
+    # By default, a key that the user has given another means does not stand on the axis.
+    free = [key for key in order_keys(keys) if key not in arrangement.chosen.values()]
+    keys = order_keys(list(dict.fromkeys([*keys, *arrangement.chosen.values()])), x or next(iter(free), None))
     is_pooled = warn_if_pooled(rows, keys)
     shares = [column.name for column in table.schema if str(column.type) == "bool"]
     summary = summarise_by_parameters(rows, keys, metrics, interval, shares=shares)
     labels, unit = _name_own_metrics(rows, metrics), "run" if is_pooled else "seed"
     return build_metric_figure(
-        title, summary, keys, metrics, interval, style, rows=rows, labels=labels, unit=unit
+        title,
+        summary,
+        keys,
+        metrics,
+        interval,
+        style,
+        rows=rows,
+        labels=labels,
+        unit=unit,
+        arrangement=arrangement,
     )
 
 

@@ -5,20 +5,18 @@ from itertools import product
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import spell_option
-from vicinal._show.figures.bands import describe_group, draw_bands, remove_captions
-from vicinal._show.figures.canvas import create_empty_figure, label_y_axis
-from vicinal._show.figures.convergence import STILL_RUNNING, draw_error_bands, explain_different_errors
-from vicinal._show.figures.edits import prepare_for_edits
-from vicinal._show.figures.figure import MAX_RUNS, add_figure_legend, note_thinning
-from vicinal._show.figures.glyphs import warn_of_missing_glyphs
+from vicinal._show.figures.bands import BandPainter, describe_setbacks
+from vicinal._show.figures.canvas import UNNAMED_RUN, label_y_axis
+from vicinal._show.figures.convergence import STILL_RUNNING, explain_different_errors, finish_error_bands
+from vicinal._show.figures.figure import note_thinning
 from vicinal._show.figures.horizontal_axis import format_horizontal_axis, is_world_axis
-from vicinal._show.figures.layout import fit_texts
+from vicinal._show.figures.keys import set_legend_label
+from vicinal._show.figures.lines import choose_scale
 from vicinal._studies.sweep.options import CURVE_ERROR, CURVE_LABEL, CURVE_TOLERANCE
-from vicinal._studies.sweep.plotting.figure import name_combinations
+from vicinal._studies.sweep.plotting.panel_grid import DEFAULT_ARRANGEMENT, PanelGrid, list_legend_groups
 from vicinal._studies.sweep.plotting.statistics import (
     describe_error_scale,
     describe_recorded_agents,
-    group_by_combination,
 )
 from vicinal._studies.sweep.running.curves import (
     has_curve,
@@ -40,8 +38,9 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-    from vicinal._show.figures.bands import RunLine
     from vicinal._show.figures.canvas import FigureStyle
+    from vicinal._studies.sweep.plotting.key_roles import Facet, Series
+    from vicinal._studies.sweep.plotting.panel_grid import Arrangement
     from vicinal._studies.sweep.running.cell import MetricsRow
 
 _PANEL_INCHES = 3.4
@@ -62,8 +61,9 @@ def build_curve_figure(
     style: FigureStyle,
     metrics: Sequence[str] = (),
     center: str = "median",
+    arrangement: Arrangement = DEFAULT_ARRANGEMENT,
 ) -> Figure:
-    """Return a figure with a panel for each curve and axis. Call this inside ``use_style``.
+    """Return a figure with panels for each curve and axis. Call this inside ``use_style``.
 
     Args:
         rows: the sweep's rows.
@@ -72,6 +72,7 @@ def build_curve_figure(
         style: size, fonts and scale.
         metrics: the recorded numbers to draw. By default it is the error, or without one all of them.
         center: the line inside each band, ``median`` or ``mean``.
+        arrangement: the user's choice of roles and axes.
     Raises:
         UserError: if the rows have no curves, lack an axis, or cannot share one figure.
     """
@@ -83,32 +84,92 @@ def build_curve_figure(
         rows = keep_curves_on_axis(rows, x)
         if lacking := _count_runs_without_axis(rows, curves, x):
             raise UserError(f"x {x}: {lacking} of {len(rows)} runs have no {x}; {_HOW_TO_GET[x]}")
-    groups = group_by_combination(rows, keys)
-    require_few_combinations(len(groups))
+    layout = arrangement.lay_out(rows, keys)
+    layout.require_room()
+    facets = layout.split(rows, lambda row: row)
+    subjects = list(product(curves, axes))
+    grid = PanelGrid(layout, facets, len(subjects), style, arrangement, _PANEL_INCHES * style.height_factor)
+    painters = []
+    for block, (name, x) in zip(grid.blocks, subjects, strict=True):
+        painters.append(_draw_block(block, facets, rows, name, x, style.scale, center))
+        _label_block(block, rows, name, x, grid.inches)
+    grid.label_outer_panels(has_one_x_axis=False)
 
-    inches = _PANEL_INCHES * style.height_factor
-    count = len(curves) * len(axes)
-    figure = create_empty_figure((style.width, inches * count))
-    panels = list(figure.subplots(count, 1, squeeze=False)[:, 0])
-    for panel, (name, x) in zip(panels, product(curves, axes), strict=True):
-        lines = [[read_line(row, x, name) for row in group] for group in groups.values()]
+    groups = list_legend_groups(layout)
+    notes = []
+    names_each_line = not (grid.has_facets or layout.roles["style"])
+    if names_each_line:
+        labels = [_name_line(series, curves) for series in facets[0].series]
+        groups = [[(handle, label) for (handle, _), label in zip(groups[0], labels, strict=True)]]
+    if names_each_line and style.headline:
+        for [panel], painter in zip(grid.blocks, painters, strict=True):
+            painter.write_caption(panel)
+    elif not names_each_line:
+        notes = _list_notes(painters, rows, curves, style.headline)
+    if grid.has_facets:
+        notes += dict.fromkeys(
+            note for name, x in subjects for row in rows for note in read_thinning(row, x, name).list_notes()
+        )
+    else:
+        for [panel], (name, x) in zip(grid.blocks, subjects, strict=True):
+            note_thinning(panel, [read_thinning(row, x, name) for row in rows])
+    if notes:
+        grid.add_footnote("; ".join(notes))
+    grid.finish(grid.add_legend(groups, grid.gather_keys()), grid.inches)
+    return grid.figure
+
+
+def _draw_block(
+    panels: Sequence[Axes],
+    facets: Sequence[Facet[MetricsRow]],
+    rows: Sequence[MetricsRow],
+    name: str | None,
+    x: str,
+    scale: str,
+    center: str,
+) -> BandPainter:
+    """Draw one curve against one axis in the panel of each facet. The name None stands for the error."""
+    by_facet = [[[read_line(row, x, name) for row in one.members] for one in f.series] for f in facets]
+    lines = [line for groups in by_facet for group in groups for line in group]
+    if name is None:
+        scale = choose_scale([line.y for line in lines], scale, are_errors=True)
+    elif scale == "log" and any((line.y < 0).any() for line in lines):
+        raise UserError(f"scale log: {name} has negative values; select other metrics, or use auto")
+    painter = BandPainter(lines, scale, center, _list_tolerances(rows) if name is None else ())
+    for panel, facet, groups in zip(panels, facets, by_facet, strict=True):
+        painter.draw(panel, groups, [series.look for series in facet.series])
+        unnamed = [line for line in panel.lines if str(line.get_label()).startswith(UNNAMED_RUN)]
+        for line, series in zip(unnamed, facet.series, strict=True):
+            set_legend_label(line, series.label)
+    return painter
+
+
+def _label_block(
+    panels: Sequence[Axes], rows: Sequence[MetricsRow], name: str | None, x: str, inches: float
+) -> None:
+    sample = describe_recorded_agents(rows)
+    label = _label_error(rows) if name is None else _label_recorded(name, rows)
+    format_horizontal_axis(panels, x)
+    for panel in panels:
         if name is None:
-            _draw_error(panel, inches, lines, rows, style.scale, center)
+            finish_error_bands(panel, inches, label, _list_tolerances(rows))
         else:
-            _draw_recorded(panel, lines, name, style.scale, center)
-            label_y_axis(panel, _label_recorded(name, rows), inches)
-        if sample := describe_recorded_agents(rows):
+            label_y_axis(panel, label, inches)
+        if sample:
             panel.set_ylabel(f"{panel.get_ylabel()}\n({sample})", parse_math=False)
-        format_horizontal_axis([panel], x)
-        note_thinning(panel, [read_thinning(row, x, name) for row in rows])
-    if not style.headline:
-        remove_captions(panels)
-    labelled = zip(name_combinations(keys, list(groups)), groups.values(), strict=True)
-    add_figure_legend(figure, panels, [_describe_runs(label, group, curves) for label, group in labelled])
-    fit_texts(figure, panels, [inches] * count)
-    warn_of_missing_glyphs(figure)
-    prepare_for_edits(figure, panels)
-    return figure
+        panel.set_xlabel(panels[-1].get_xlabel(), parse_math=False)
+        panel.tick_params(labelbottom=True)
+
+
+def _list_notes(
+    painters: Sequence[BandPainter], rows: Sequence[MetricsRow], curves: Sequence[str | None], headline: bool
+) -> list[str]:
+    """Return what a legend cannot say of single lines, if it lists only the values of the keys."""
+    notes = [painters[0].describe_bands()] if headline else []
+    notes += dict.fromkeys(mark for painter in painters for mark in painter.list_marks())
+    if runs := _describe_setbacks(rows, curves):
+        notes.append(f"runs: {runs}")
+    return notes
 
 
 def _label_recorded(name: str, rows: Sequence[MetricsRow]) -> str:
@@ -116,19 +177,15 @@ def _label_recorded(name: str, rows: Sequence[MetricsRow]) -> str:
     return name if is_world else f"{name} (mean over agents)"
 
 
-def _describe_runs(label: str, group: Sequence[MetricsRow], curves: Sequence[str | None]) -> str:
+def _name_line(series: Series[MetricsRow], curves: Sequence[str | None]) -> str:
     """Return the legend's entry for the runs of one combination."""
-    without_curve = sum(not all(has_curve(row, name) for name in curves) for row in group)
-    return describe_group(label, [read_ending(row) for row in group], without_curve)
+    setbacks = _describe_setbacks(series.members, curves)
+    return f"{series.label} ({setbacks})" if setbacks else series.label
 
 
-def require_few_combinations(count: int) -> None:
-    """Raise ``UserError`` if one figure cannot show the curves of that many combinations."""
-    if count > MAX_RUNS:
-        raise UserError(
-            f"curves: {count} combinations, but at most {MAX_RUNS} lines can be told apart; pass some of the "
-            "sweep's rows to vicinal.plot_sweep"
-        )
+def _describe_setbacks(rows: Sequence[MetricsRow], curves: Sequence[str | None]) -> str:
+    without_curve = sum(not all(has_curve(row, name) for name in curves) for row in rows)
+    return describe_setbacks([read_ending(row) for row in rows], without_curve)
 
 
 def _choose_curves(rows: Sequence[MetricsRow], metrics: Sequence[str]) -> Sequence[str | None]:
@@ -167,32 +224,18 @@ def _count_runs_without_axis(rows: Sequence[MetricsRow], curves: Sequence[str | 
     )
 
 
-def _draw_error(
-    panel: Axes,
-    inches: float,
-    groups: Sequence[Sequence[RunLine]],
-    rows: Sequence[MetricsRow],
-    scale: str,
-    center: str,
-) -> None:
+def _list_tolerances(rows: Sequence[MetricsRow]) -> set[float | None]:
+    return {row[CURVE_TOLERANCE] for row in rows if has_curve(row) and row["error"] is None}
+
+
+def _label_error(rows: Sequence[MetricsRow]) -> str:
     with_curve = [row for row in rows if has_curve(row)]
-    tolerances = {row[CURVE_TOLERANCE] for row in with_curve if row["error"] is None}
     label = _find_common_label(with_curve)
     if any(row.get(UNCOUNTED_FROM) for row in with_curve):
         label += STILL_RUNNING
     if divisor := describe_error_scale(with_curve):
         label += f" ({divisor})"
-    draw_error_bands(
-        panel, inches, groups=groups, scale=scale, label=label, tolerances=tolerances, center=center
-    )
-
-
-def _draw_recorded(
-    panel: Axes, groups: Sequence[Sequence[RunLine]], name: str, scale: str, center: str
-) -> None:
-    if scale == "log" and any((line.y < 0).any() for lines in groups for line in lines):
-        raise UserError(f"scale log: {name} has negative values; select other metrics, or use auto")
-    draw_bands(panel, groups, scale, center)
+    return label
 
 
 def _find_common_label(rows: Sequence[MetricsRow]) -> str:

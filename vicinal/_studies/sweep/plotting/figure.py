@@ -3,30 +3,16 @@
 import itertools
 import math
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal._show.figures import canvas
 from vicinal._show.figures.bands import find_divergence_limit
-from vicinal._show.figures.canvas import (
-    FAINT,
-    MAX_LOOKS,
-    adapt_colour,
-    blank_control_characters,
-    choose_look,
-)
-from vicinal._show.figures.edits import prepare_for_edits
-from vicinal._show.figures.glyphs import warn_of_missing_glyphs
-from vicinal._show.figures.keys import build_legend, set_legend_label
-from vicinal._show.figures.layout import (
-    MARGIN,
-    estimate_margins,
-    fit_texts,
-    label_positions,
-    measure_legend,
-    shift_above,
-)
+from vicinal._show.figures.canvas import FAINT, adapt_colour, blank_control_characters
+from vicinal._show.figures.keys import set_legend_label
+from vicinal._show.figures.layout import estimate_margins, label_positions, measure_legend, shift_above
 from vicinal._show.figures.lines import mark_zero
 from vicinal._studies.sweep.options import (
     AGENT_KEY,
@@ -37,7 +23,12 @@ from vicinal._studies.sweep.options import (
     PARTIAL_COUNTS,
     SENT_METRICS,
 )
-from vicinal._studies.sweep.planning.grid_values import drop_module_names
+from vicinal._studies.sweep.plotting.panel_grid import (
+    DEFAULT_ARRANGEMENT,
+    PanelGrid,
+    draw_legend,
+    list_legend_groups,
+)
 from vicinal._studies.sweep.plotting.statistics import (
     SHARE_METRIC,
     comes_from_record,
@@ -50,13 +41,15 @@ from vicinal._studies.sweep.running.recorded_columns import FINAL_PREFIX
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
+    from matplotlib.legend import Legend
 
+    from vicinal._studies.sweep.plotting.key_roles import Series
+    from vicinal._studies.sweep.plotting.panel_grid import Arrangement, LegendGroup
     from vicinal._studies.sweep.plotting.statistics import MeanEstimate, ParameterGroup
 
 # Use a logarithmic axis if the largest value exceeds the smallest by more than this factor.
 LOG_AXIS_RATIO = 20.0
 _EVIDENT_LOG_RATIO = 1000.0  # such an axis has at least three powers of ten as ticks
-MAX_LINES = MAX_LOOKS  # a figure says so if it leaves out further ones
 _COUNT_METRICS = frozenset(
     {*COUNTS, *SENT_METRICS, *PARTIAL_COUNTS, LOST_COLUMN, "rounds_to_tolerance", "bytes_to_tolerance"}
 )
@@ -64,6 +57,8 @@ _MIN_PANEL_INCHES = 1.4  # a plain choice, which leaves room for four ticks
 _COVERED_FRACTION = 0.015  # of a panel's height, which is about a quarter of a marker
 _MARK_ROW_INCHES = 0.1
 _DIGITS_PER_INCH = 12  # about so many in the default font
+
+type _Line = Series[ParameterGroup]  # the groups of runs that differ only in the first parameter
 
 
 def build_metric_figure(
@@ -77,53 +72,80 @@ def build_metric_figure(
     rows: Sequence[dict[str, Any]] = (),
     labels: Mapping[str, str] | None = None,
     unit: str = "seed",
+    arrangement: Arrangement = DEFAULT_ARRANGEMENT,
 ) -> Figure:
-    """Plot each metric's mean against the first swept parameter, with one line for each combination of the
-    other parameters.
+    """Plot each metric's mean against the first swept parameter, with colours, line styles and panels for
+    the other parameters.
 
     Args:
         name: begins the title.
         summary: the result of ``statistics.summarise_by_parameters``.
         keys: the grid's keys. If empty, each panel has a single point.
-        metrics: one or more metrics, each plotted in its own panel.
+        metrics: one or more metrics, each plotted in its own panels.
         interval: the kind of confidence interval that the error bars show.
         style: the size, the scale, and whether there is a title.
         rows: the summarised runs, which tell what the metrics include.
         labels: replaces the names of some metrics.
         unit: what the title calls the rows behind each mean.
+        arrangement: the user's choice of roles and axes.
     """
-    figure = canvas.create_empty_figure((style.width, style.height_factor * (1.4 + 2.0 * len(metrics))))
-    sample, overheads = describe_recorded_agents(rows), describe_overheads(rows)
+    layout = arrangement.lay_out([group["parameters"] for group in summary], keys[1:], has_loose_points=True)
+    facets = layout.split(summary, lambda group: group["parameters"])
     x_axis = _ParameterAxis(keys[0] if keys else None, summary)
-    lines = _group_into_lines(summary, keys[1:], x_axis)
-    panels = figure.subplots(len(metrics), 1, sharex=True, squeeze=False)[:, 0]
-    for axes, metric in zip(panels, metrics, strict=True):
-        label = (labels or {}).get(metric) or _name_metric(metric, sample, overheads)
+    by_facet = [[replace(x, members=x_axis.order(x.members)) for x in facet.series] for facet in facets]
+    inches = style.height_factor * (1.4 + 2.0 * len(metrics)) / len(metrics)
+    grid = PanelGrid(layout, facets, len(metrics), style, arrangement, inches)
+    if grid.is_own:
+        for first, *_ in grid.blocks[1:]:
+            first.sharex(grid.panels[0])
+    for block, metric in zip(grid.blocks, metrics, strict=True):
+        label = (labels or {}).get(metric) or _name_metric(metric, rows)
         if metric == "distance" and (divisor := describe_error_scale(rows)):
             label += f"\n({divisor})"
-        _draw_panel(axes, metric, label, lines, x_axis, style.scale)
-    figure.align_ylabels()
-    panel_inches = estimate_margins(list(panels)).panel
-    x_axis.draw(panels[-1], panel_inches, has_log_values=all(axes.get_yscale() == "log" for axes in panels))
-    for axes, metric in zip(panels, metrics, strict=True):
-        _enlarge_covered_points(axes, metric, lines[:MAX_LINES], x_axis)
-    if style.headline:
-        title = f"{name}: means over {_count_rows(summary, metrics, unit)}"
-        if methods := _list_interval_methods(summary, metrics, interval):
-            title += f", 95 % intervals ({'; '.join(methods)})"
-        if failed := sum(group.get("failed", 0) + group.get("broken", 0) for group in summary):
-            title += f"; {failed:,} of {sum(group['runs'] for group in summary):,} runs failed"
-        figure.suptitle(title.replace("$", r"\$"), fontsize="medium")
-    if len(lines) > MAX_LINES:
-        note = f"Only the first {MAX_LINES} of {len(lines)} combinations are drawn."
-        figure.supxlabel(note, x=MARGIN / figure.get_figwidth(), ha="left", size="medium")
-    above = [_MARK_ROW_INCHES * len(_list_marked_lines(axes)) for axes in panels]
-    if len(keys) > 1:
-        above[0] += _draw_legend(panels[0], lines[:MAX_LINES], panel_inches)
-    fit_texts(figure, list(panels), [_MIN_PANEL_INCHES] * len(panels), above)
-    warn_of_missing_glyphs(figure)
-    prepare_for_edits(figure, list(panels))
-    return figure
+        _draw_block(block, metric, label, by_facet, x_axis, style.scale)
+    panel_inches = (
+        estimate_margins(grid.panels).panel if grid.is_own else canvas.axes_size_inches(grid.panels[0])[0]
+    )
+    has_log_values = all(axes.get_yscale() == "log" for axes in grid.panels)
+    for axes in grid.panels:
+        x_axis.draw(axes, panel_inches, has_log_values=has_log_values)
+    for block, metric in zip(grid.blocks, metrics, strict=True):
+        for axes, lines in zip(block, by_facet, strict=True):
+            _enlarge_covered_points(axes, metric, lines, x_axis)
+    grid.label_outer_panels(has_one_x_axis=True)
+    if grid.is_own:
+        grid.figure.align_ylabels()
+    if grid.is_own and style.headline:
+        title = _write_title(name, summary, metrics, interval, unit)
+        grid.figure.suptitle(title.replace("$", r"\$"), fontsize="medium")
+    if (drawn := sum(len(line.members) for lines in by_facet for line in lines)) < len(summary):
+        grid.add_footnote(f"Only the first {drawn} of {len(summary)} combinations are drawn.")
+
+    above = []
+    for block in grid.blocks:
+        above += [_MARK_ROW_INCHES * max(len(_list_marked_lines(axes)) for axes in block)] * len(block)
+    has_names = bool(layout.roles["hue"] or layout.roles["style"])
+    groups = list_legend_groups(layout, has_loose_points=True) if has_names else []
+    rules = grid.gather_keys()
+    legend = None
+    if groups and grid.is_own and not (grid.has_facets or layout.roles["style"]):
+        legend = _draw_legend_above(grid.panels[0], groups, panel_inches)
+        above[0] += measure_legend(legend)
+    elif groups or rules:
+        legend = grid.add_legend(groups, rules)
+    grid.finish(legend, _MIN_PANEL_INCHES, above)
+    return grid.figure
+
+
+def _write_title(
+    name: str, summary: Sequence[ParameterGroup], metrics: Sequence[str], interval: str, unit: str
+) -> str:
+    title = f"{name}: means over {_count_rows(summary, metrics, unit)}"
+    if methods := _list_interval_methods(summary, metrics, interval):
+        title += f", 95 % intervals ({'; '.join(methods)})"
+    if failed := sum(group.get("failed", 0) + group.get("broken", 0) for group in summary):
+        title += f"; {failed:,} of {sum(group['runs'] for group in summary):,} runs failed"
+    return title
 
 
 def order_keys(keys: Sequence[str], x: str | None = None) -> list[str]:
@@ -180,27 +202,8 @@ def _have_room_for_labels(sizes: Sequence[int], inches: float) -> bool:
     return room * _DIGITS_PER_INCH > len(f"{max(sizes):,}")
 
 
-class _Line(NamedTuple):
-    """The groups of runs that differ only in the first parameter."""
-
-    label: str
-    groups: list[ParameterGroup]
-
-
-def _group_into_lines(
-    summary: Sequence[ParameterGroup], keys: Sequence[str], x_axis: _ParameterAxis
-) -> list[_Line]:
-    """Return one line for each combination of the values of ``keys``."""
-    groups: dict[tuple[object, ...], list[ParameterGroup]] = {}
-    for group in summary:
-        groups.setdefault(tuple(group["parameters"][key] for key in keys), []).append(group)
-    labels = name_combinations(keys, list(groups))
-    return [
-        _Line(label, x_axis.order(members)) for label, members in zip(labels, groups.values(), strict=True)
-    ]
-
-
-def _name_metric(metric: str, sample: str, overheads: Mapping[str, str]) -> str:
+def _name_metric(metric: str, rows: Sequence[dict[str, Any]]) -> str:
+    sample, overheads = describe_recorded_agents(rows), describe_overheads(rows)
     if metric == SHARE_METRIC:
         return "share of runs\nthat passed"
     if metric.startswith(FINAL_PREFIX):
@@ -210,35 +213,46 @@ def _name_metric(metric: str, sample: str, overheads: Mapping[str, str]) -> str:
     return f"{metric},\nincluding {overheads[metric]}" if metric in overheads else metric
 
 
-def _draw_panel(
-    axes: Axes, metric: str, label: str, lines: Sequence[_Line], x_axis: _ParameterAxis, scale: str
+def _draw_block(
+    panels: Sequence[Axes],
+    metric: str,
+    label: str,
+    by_facet: Sequence[Sequence[_Line]],
+    x_axis: _ParameterAxis,
+    scale: str,
 ) -> None:
-    estimates = [group["metrics"][metric] for line in lines[:MAX_LINES] for group in line.groups]
+    """Draw one metric in the panel of each facet, on one scale."""
+    estimates = [group["metrics"][metric] for lines in by_facet for line in lines for group in line.members]
     means = [estimate.mean for estimate in estimates if estimate.mean is not None]
     limit = find_divergence_limit(filter(math.isfinite, means))
     bounded = [mean for mean in means if abs(mean) <= limit]
-    for k, line in enumerate(lines[:MAX_LINES]):
-        _draw_metric_line(axes, k, line, metric, x_axis, limit)
-    if _mark_incomplete_means(axes, metric, lines[:MAX_LINES], x_axis):
+    is_incomplete = False
+    for axes, lines in zip(panels, by_facet, strict=True):
+        for k, line in enumerate(lines):
+            _draw_metric_line(axes, k, line, metric, x_axis, limit)
+        is_incomplete |= _mark_incomplete_means(axes, metric, lines, x_axis, applies=bool(means))
+    if is_incomplete:
         label += "\n(×, hollow: runs left out)"
     if len(bounded) < len(means):
         label += "\n(★: diverged)"
-    axes.grid(axis="y", color=adapt_colour(FAINT), linewidth=0.6)
-    axes.set_axisbelow(True)
-    if not means:
-        axes.text(0.5, 0.5, f"no run has {metric}", transform=axes.transAxes, ha="center", parse_math=False)
-    elif not bounded:
-        axes.set_yticks([])
-    elif scale != "auto":
-        axes.set_yscale(scale)
-    elif any(estimate.is_share for estimate in estimates):
-        axes.set_ylim(-0.05, 1.05)
-    elif _needs_log_axis(bounded):
-        axes.set_yscale("log")
-    if axes.get_yscale() == "log":
-        mark_zero(axes, [np.array(bounded)])
-        label += _describe_log_axis(axes, estimates)
-    axes.set_ylabel(label, parse_math=False)
+    for axes in panels:
+        axes.grid(axis="y", color=adapt_colour(FAINT), linewidth=0.6)
+        axes.set_axisbelow(True)
+        if not means:
+            text = f"no run has {metric}"
+            axes.text(0.5, 0.5, text, transform=axes.transAxes, ha="center", parse_math=False)
+        elif not bounded:
+            axes.set_yticks([])
+        elif scale != "auto":
+            axes.set_yscale(scale)
+        elif any(estimate.is_share for estimate in estimates):
+            axes.set_ylim(-0.05, 1.05)
+        elif _needs_log_axis(bounded):
+            axes.set_yscale("log")
+        is_log = axes.get_yscale() == "log"
+        if is_log:
+            mark_zero(axes, [np.array(bounded)])
+        axes.set_ylabel(label + (_describe_log_axis(axes, estimates) if is_log else ""), parse_math=False)
 
 
 def _describe_log_axis(axes: Axes, estimates: Sequence[MeanEstimate]) -> str:
@@ -256,38 +270,39 @@ def _enlarge_covered_points(axes: Axes, metric: str, lines: Sequence[_Line], x_a
     to_height = axes.transScale + axes.transLimits
     later: dict[Any, list[float]] = {}  # the heights at each position, from 0 to 1
     for k, line in reversed(list(enumerate(lines))):
-        for group in line.groups:
+        for group in line.members:
             x, estimate = x_axis.position_of(group), group["metrics"][metric]
             if estimate.mean is None or not low <= estimate.mean <= high:
                 continue
             height = to_height.transform((x, estimate.mean))[1]
             if covers := sum(abs(height - other) < _COVERED_FRACTION for other in later.get(x, ())):
-                look = choose_look(k)
+                look = line.look
                 fill = look.colour if estimate.runs == group["runs"] else adapt_colour("white")
                 style: dict[str, Any] = {"marker": look.marker, "facecolors": fill, "edgecolors": look.colour}
                 axes.scatter(x, estimate.mean, (7 + 2 * covers) ** 2, zorder=1.5 + k / 100, **style)
             later.setdefault(x, []).append(height)
 
 
-def _mark_incomplete_means(axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _ParameterAxis) -> bool:
+def _mark_incomplete_means(
+    axes: Axes, metric: str, lines: Sequence[_Line], x_axis: _ParameterAxis, *, applies: bool
+) -> bool:
     """Put a cross above the panel wherever some run lacks the metric. Return whether there is any."""
-    has_any = any(group["metrics"][metric].runs for line in lines for group in line.groups)
     is_marked = False
     for k, line in enumerate(lines):
         incomplete = [
             x_axis.position_of(group)
-            for group in line.groups
+            for group in line.members
             # A metric that no run has does not apply, unless the runs failed.
             if group["metrics"][metric].runs < group["runs"]
-            and (has_any or group["failed"] or group["broken"])
+            and (applies or group["failed"] or group["broken"])
         ]
         if incomplete:
-            _draw_marks(axes, k, incomplete, "x")
+            _draw_marks(axes, k, line, incomplete, "x")
             is_marked = True
     return is_marked
 
 
-def _draw_marks(axes: Axes, k: int, positions: Sequence[Any], marker: str) -> None:
+def _draw_marks(axes: Axes, k: int, line: _Line, positions: Sequence[Any], marker: str) -> None:
     """Mark positions of the k-th line in a row above the panel. Inside it, they would read as values."""
     from matplotlib.transforms import blended_transform_factory
 
@@ -295,7 +310,7 @@ def _draw_marks(axes: Axes, k: int, positions: Sequence[Any], marker: str) -> No
     row = [*_list_marked_lines(axes), label].index(label) + 1
     transform = blended_transform_factory(axes.transData, shift_above(axes, row * _MARK_ROW_INCHES))
     style: dict[str, Any] = {"linestyle": "none", "markersize": 9 if marker == "*" else 6, "clip_on": False}
-    style |= {"marker": marker, "color": choose_look(k).colour, "label": label}
+    style |= {"marker": marker, "color": line.look.colour, "label": label}
     axes.plot(positions, [1.0] * len(positions), transform=transform, **style)
 
 
@@ -325,19 +340,17 @@ def _count_rows(summary: Sequence[ParameterGroup], metrics: Sequence[str], unit:
     return f"{count} {unit}{'s' if max_runs > 1 else ''}"
 
 
-def _draw_legend(axes: Axes, lines: Sequence[_Line], inches: float) -> float:
-    """Put the legend above a panel that is this wide, and return its height in inches."""
-    legend = build_legend(
+def _draw_legend_above(axes: Axes, groups: Sequence[LegendGroup], inches: float) -> Legend:
+    """Put the legend above a panel that is this wide."""
+    return draw_legend(
         axes.legend,
-        axes.containers,
-        [line.label for line in lines],
+        groups,
         inches,
         loc="lower left",
         bbox_to_anchor=(0.0, 1.0),
         bbox_transform=shift_above(axes, (len(_list_marked_lines(axes)) + 0.4) * _MARK_ROW_INCHES),
         borderaxespad=0.1,
     )
-    return measure_legend(legend)
 
 
 def _draw_metric_line(
@@ -352,13 +365,13 @@ def _draw_metric_line(
     below, above = [], []
     is_complete = []
     joined = []  # for each group, its mean or NaN
-    for group in line.groups:
+    for group in line.members:
         estimate: MeanEstimate = group["metrics"][metric]
         joined.append(math.nan)
         if estimate.mean is None:
             continue
         if abs(estimate.mean) > limit or math.isnan(estimate.mean):
-            _draw_marks(axes, k, [x_axis.position_of(group)], "*")
+            _draw_marks(axes, k, line, [x_axis.position_of(group)], "*")
             continue
         x.append(x_axis.position_of(group))
         y.append(estimate.mean)
@@ -368,7 +381,7 @@ def _draw_metric_line(
         is_complete.append(estimate.runs == group["runs"])
         if is_complete[-1] and not x_axis.lists_kinds:
             joined[-1] = estimate.mean
-    look = choose_look(k)
+    look = line.look
     style: dict[str, Any] = {"color": look.colour, "linewidth": 1.6, "markersize": 5.5}
     has_gaps = joined != y
     bars = axes.errorbar(
@@ -383,7 +396,7 @@ def _draw_metric_line(
     )
     set_legend_label(bars, line.label)
     if has_gaps:
-        axes.plot(list(map(x_axis.position_of, line.groups)), joined, linestyle=look.dashes, **style)
+        axes.plot(list(map(x_axis.position_of, line.members)), joined, linestyle=look.dashes, **style)
         hollow = [n for n, complete in enumerate(is_complete) if not complete]
         style |= {
             "marker": look.marker,
@@ -392,23 +405,6 @@ def _draw_metric_line(
             "zorder": 3,
         }
         axes.plot([x[n] for n in hollow], [y[n] for n in hollow], **style)
-
-
-def name_combinations(keys: Sequence[str], combinations: Sequence[tuple[object, ...]]) -> list[str]:
-    """Return a short name for each combination, such as ``choco, step = 0.1``."""
-    short_keys = [key.rpartition(".")[2] for key in keys]
-    columns = []
-    for k, key in enumerate(keys):
-        values = [str(combination[k]) for combination in combinations]
-        if key in FUNCTION_KEYS:
-            columns.append(drop_module_names(values))
-        elif key == GRAPH_KEY:
-            columns.append(values)
-        else:
-            name = short_keys[k] if short_keys.count(short_keys[k]) == 1 else key
-            columns.append([f"{name} = {value}" for value in values])
-    names = [blank_control_characters(", ".join(words)) for words in zip(*columns, strict=True)]
-    return names or ["all runs"]
 
 
 def _needs_log_axis(values: Sequence[float]) -> bool:
