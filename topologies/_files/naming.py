@@ -99,7 +99,7 @@ def group_edges_by_pair(
         The edges of each pair in file order, whether the graph is directed, and notices about merged or
         dropped edges. An undirected graph lists each pair in one order only.
     """
-    one_way = any(_is_directed_edge(sheet, link) for link in sheet.links) if directed is None else directed
+    one_way = has_directed_edge(sheet) if directed is None else directed
     pairs, loops, parallel, bidirectional = _collect_pairs(sheet, one_way=one_way)
     # If all edges are given in both directions, the graph is the same whether it is directed or not.
     if bidirectional and (sheet.both_named or sheet.directed or has_all_reverse_edges(sheet.links)):
@@ -184,6 +184,11 @@ def describe_self_loops(count: int, *, for_function: bool) -> str:
         else " dropped"
     )
     return format_count(count, "self-loop") + fate
+
+
+def has_directed_edge(graph: GraphData) -> bool:
+    """Return whether a file says that one of its edges goes only one way."""
+    return any(_is_directed_edge(graph, link) for link in graph.links)
 
 
 def _is_directed_edge(graph: GraphData, link: FileEdge) -> bool:

@@ -8,6 +8,7 @@ from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, format_for_error, format_key_path, format_name_list, invalid
 from vicinal.interface.suggestions import closest_name
 from vicinal.mechanisms.network._scenario.python_objects import INDEX_COLUMN
+from vicinal.topologies._files.edge_lists import locate_usual_ends
 from vicinal.topologies._files.table_loading import SUMMARY_LABEL_PATTERN, normalise_column_name
 from vicinal.topologies._loading.scenario_inputs import map_ids_to_node_names
 from vicinal.topologies._loading.table_insertion import insert_agent_table
@@ -35,15 +36,9 @@ if TYPE_CHECKING:
 
 _KEY = "environment.flows"
 _UTILITIES_PATH = ("environment", "valuations", "agents")
-# The keys of a flow, by the headings that give them.
-_FLOW_KEYS = {
-    "source": "from",
-    "from": "from",
-    "target": "to",
-    "to": "to",
-    "path": "path",
-    "coefficient": "coefficient",
-    "group": "group",
+# The keys of a flow, by their own headings. These outrank the other headings of an edge's ends.
+_FLOW_KEYS = {"source": "from", "target": "to"} | {
+    key: key for key in ("from", "to", "path", "coefficient", "group")
 }
 # The first of these headings that a table has names its flows.
 _NAME_HEADINGS = (
@@ -113,11 +108,7 @@ def _read_file(table: AgentTableFile, folder: Path, notes: list[str]) -> tuple[d
     if table.agent is not None:
         column = find_column(table.agent, header, f"{_KEY}.agent")
         renamed = {new: old for new, old in renamed.items() if old != column} | {AGENT_COLUMN: column}
-    elif isinstance(table.columns, dict | tuple):  # which select among the other columns
-        for heading in header:
-            is_known = normalise_column_name(heading) in (*_NAME_HEADINGS, *_FLOW_KEYS)
-            if is_known and heading not in renamed.values():
-                renamed.setdefault(heading, heading)
+    _keep_known_columns(header, renamed)
     records = [
         (place, {new: cells[old] for new, old in renamed.items() if old in cells}) for place, cells in records
     ]
@@ -130,6 +121,27 @@ def _read_file(table: AgentTableFile, folder: Path, notes: list[str]) -> tuple[d
         types[headings[key]] = "text"
     convert_cells(records, table, types, renamed, separator, _KEY, notes)
     return headings, records
+
+
+def _keep_known_columns(header: Sequence[str], renamed: dict[str, str]) -> None:
+    """Add the columns that describe a flow to ``renamed``, unless it has others for their keys."""
+    chosen = {_FLOW_KEYS.get(normalise_column_name(name)) for name in renamed}
+    keys = {heading: _FLOW_KEYS.get(normalise_column_name(heading)) for heading in header}
+    if not {"from", "to"} <= chosen | set(keys.values()):
+        keys |= {heading: key for key, heading in _find_usual_ends(header).items()}
+    for heading, key in keys.items():
+        is_name = AGENT_COLUMN not in renamed and normalise_column_name(heading) in _NAME_HEADINGS
+        if (is_name or (key is not None and key not in chosen)) and heading not in renamed.values():
+            renamed.setdefault(heading, heading)
+
+
+def _find_usual_ends(header: Sequence[str]) -> dict[str, str]:
+    """Return the headings for ``from`` and ``to`` that a table of edges would have, or nothing."""
+    if (ends := locate_usual_ends(header)) is None:
+        return {}
+    if normalise_column_name(header[ends[0]]) == "head":  # as in a table of edges, the first of them sends
+        ends = min(ends), max(ends)
+    return {"from": header[ends[0]], "to": header[ends[1]]}
 
 
 def _read_rows(reference: Mapping[str, Any]) -> tuple[dict[str, str], Records]:
@@ -150,6 +162,10 @@ def _match_headings(header: Sequence[str]) -> dict[str, str]:
             raise invalid(
                 _KEY, f"the columns {headings[key]!r} and {heading!r} both give {key}", "one of them"
             )
+    if not headings.keys() >= {"from", "to"}:
+        ends = _find_usual_ends(header)
+        if all(headings.get(key, heading) == heading for key, heading in ends.items()):
+            headings |= ends
     if not headings.keys() >= {"from", "to"}:
         expected = f'the columns source and target, which {_KEY}.columns = {{ source = "A", ... }} can rename'
         raise invalid(_KEY, f"has the columns {format_name_list(header)}", expected)

@@ -63,7 +63,10 @@ def route_flows(
             routes[name] = list(flow.path)
         elif (flow.source, flow.target) not in first:
             description = f"agent {name}: no path from {flow.source} to {flow.target}"
-            raise invalid(key, description, "end points that the backbone connects")
+            expected = "end points that the backbone connects"
+            if graph.is_directed():
+                expected += ", or environment.backbone.directed = false if its edges go both ways"
+            raise invalid(key, description, expected)
         elif flow.path == 1:
             routes[name] = first[flow.source, flow.target]
         else:
