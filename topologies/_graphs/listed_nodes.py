@@ -20,12 +20,17 @@ _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,17}")
 def describe_unusable_node(nodes: Iterable[Hashable]) -> str | None:
     """Return the error for the first node that cannot be stored and sent, if there is one."""
     for node in nodes:
-        if not _is_usable(key_to_json(node)):
+        if not is_usable_node(node):
             return (
                 f"the graph has the node {node!r:.100}; expected strings, finite numbers and tuples of "
                 "those, as nx.convert_node_labels_to_integers gives"
             )
     return None
+
+
+def is_usable_node(node: Hashable) -> bool:
+    """Return whether a node can be stored and sent."""
+    return _is_usable(key_to_json(node))
 
 
 def _is_usable(node: object) -> bool:

@@ -2,6 +2,10 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.topologies._tables.column_units import ColumnUnit
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,8 +16,10 @@ class ParsedAgents:
         agents: the ids of the agents in the table.
         places: dotted scenario key -> the row and column that it came from.
         notes: notices for the user.
+        units: those that its headings state for amounts and prices.
     """
 
     agents: frozenset[str] = frozenset()
     places: Mapping[str, str] = field(default_factory=dict)
     notes: tuple[str, ...] = ()
+    units: tuple[ColumnUnit, ...] = ()

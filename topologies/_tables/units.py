@@ -97,21 +97,25 @@ def unit_in_text(text: str) -> str:
 
 
 def apply_time_headings(
-    rows: Sequence[dict[str, Any]], keys: Collection[str], headings: Mapping[str, str]
+    rows: Sequence[dict[str, Any]], keys: Collection[str], known: Collection[str], headings: Mapping[str, str]
 ) -> None:
     """Move the unit or zone from the heading of each column of times into its cells, in place. Under
     ``arrive (h)``, the cell 1 becomes "1 h".
 
     Args:
         keys: the parameters that hold times.
+        known: all parameters, none of which is a misspelling.
         headings: the original heading of each column that the user renamed.
     Raises:
         Invalid: for a column of times whose name only resembles one of ``keys``.
     """
     names = list(dict.fromkeys(name for row in rows for name in row))
     absent = set(keys) - set(map(normalise_column_name, names))
+    others = set(map(normalise_column_name, known)) - set(keys)
     for name in names:
         heading, folded = headings.get(name, name), normalise_column_name(name)
+        if folded in others:
+            continue
         if folded not in keys:
             similar = closest_name(folded, absent) or next((k for k in absent if k[:5] in folded), None)
             if similar and any(_is_time_or_number(row.get(name)) for row in rows):
@@ -133,25 +137,3 @@ def _is_time_or_number(cell: object) -> bool:
     if isinstance(cell, str):
         return bool(DATE_PATTERN.fullmatch(cell) or re.fullmatch(r"\d\d? ?([ap]m|h\d*)", cell, re.I))
     return isinstance(cell, int | float) or hasattr(cell, "isoformat")
-
-
-def check_price_headings(headings: Collection[str], keys: Collection[str], notes: list[str]) -> None:
-    """Raise ``Invalid`` if a column of prices refers to another unit than the table's powers and energies.
-    Add a notice if the table does not settle whether they agree.
-    """
-    units = {heading: bracketed_text(heading) for heading in headings}
-    sizes = {
-        heading: parsed[0]
-        for heading, unit in units.items()
-        if normalise_column_name(heading) in ("power", "energy", "capacity", "high")
-        and (parsed := parse_power_unit(unit))
-    }
-    for heading, unit in units.items():
-        price = _PRICE.fullmatch(unit)
-        if price is None or normalise_column_name(heading) not in keys:
-            continue
-        if sizes and _WATTS[price[2].lower()] not in sizes.values():
-            got = f"the columns {format_for_error(heading)} and {format_for_error(next(iter(sizes)))} differ"
-            raise invalid("utilities", f"{got} in their units", "prices for the table's own unit of energy")
-        if parse_price_unit(unit) != _WATTS["k"]:
-            notes.append(f"the column {heading!r} is not converted, so all other prices must be in {unit}")

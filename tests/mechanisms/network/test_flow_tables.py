@@ -149,3 +149,43 @@ def test_each_table_of_a_sweep_has_its_own_flows_and_utilities(key):
         library="pyarrow",
     )
     assert table["rate"].to_pylist() == pytest.approx([3, 6], rel=1e-4)
+
+
+@pytest.mark.parametrize(
+    "ends", ["Source,Destination", "src,dst", "from_node,to_node", "tail,head", "source,to"]
+)
+def test_flows_take_the_headings_of_a_table_of_edges(ends):
+    file = save(TABLE.replace("source,target", ends))
+    assert read_flows(load(file)) == FLOWS
+    assert read_flows(load({"file": file, "agent": "agent", "columns": ["family", "w"]})) == FLOWS
+
+
+def test_a_flows_own_headings_outrank_other_pairs():
+    file = save("agent,src,dst,from,to,w\nx,7,NA,NA,007,1\ny,7,NA,NA,007,1\n")
+    assert read_flows(load(file))["x"][0] == ["NA", "007"]
+    renamed = {"file": file, "columns": {"source": "src", "target": "dst", "w": "w"}}
+    assert read_flows(load(renamed))["x"][0] == ["7", "NA"]
+
+
+def test_naming_the_column_of_names_keeps_the_known_columns():
+    file = save(TABLE.replace("agent", "demand").replace(",w\n", ",mbps\n"))
+    flows = {"file": file, "agent": "demand", "columns": {"w": "mbps", "family": "family"}}
+    assert read_flows(load(flows)) == FLOWS
+
+
+@pytest.mark.parametrize("names", [[(0, 2), (1, 3)], [("a", (1, 2)), 7, "x"], ["(0, 2)", "(1, 3)"]], ids=str)
+def test_a_flow_keeps_its_name(names):
+    flows = {name: {"from": "NA", "to": "7"} for name in names}
+    environment = {"backbone": BACKBONE, "flows": flows, "valuations": {"w": 1}}
+    result = vicinal.run(HUB, "unicast", environment=environment, lockstep=True, plot=False, out="run")
+    again = vicinal.run(load(flows, overrides={"environment.valuations.w": 2}), lockstep=True, plot=False)
+    for shown in (result, vicinal.open_run("run"), again):
+        assert list(shown.allocation) == list(shown.taxes) == list(shown.routes) == names
+
+
+def test_a_frames_index_of_pairs_names_its_flows():
+    pd = pytest.importorskip("pandas")
+    frame = pd.DataFrame(
+        {"source": "NA", "target": "7", "w": 1.0}, pd.MultiIndex.from_tuples([(0, 2), (1, 3)])
+    )
+    assert list(load(frame).nodes.values()) == [(0, 2), (1, 3)]
