@@ -41,6 +41,7 @@ def validator():
 def test_a_template_states_the_problem_of_its_example(name, validator):
     Path("mine.toml").write_text(text := build_template(name), "utf-8")
     validator.validate(tomllib.loads(text))
+    assert len(text.splitlines()) <= 52  # a screen
     recommended = ["mechanism.quick=true"] if name == "dynamic-game" else []
     if name in ("private-goods", "summary"):
         recommended = ["environment.floor=0"]
@@ -67,6 +68,7 @@ def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
 def test_the_gossip_template_gives_each_agent_a_number(validator):
     assert main(["new", "gossip.toml", "--mechanism", "consensus"]) == 0
     validator.validate(tomllib.loads(Path("gossip.toml").read_text("utf-8")))
+    assert len(Path("gossip.toml").read_text("utf-8").split()) < 150
     result = vicinal.run("gossip.toml", lockstep=True, plot=False)
     assert (result.passed, result.expected) == (True, 20.0)
 

@@ -1,5 +1,5 @@
-"""Generate a commented scenario file for the user to edit. Its values come from an example that ships with
-vicinal, and its comments from the descriptions in the pydantic models.
+"""Generate a short scenario file for the user to edit. It has the keys of a bundled example,
+each with the few words that its pydantic field has for it.
 """
 
 import copy
@@ -10,25 +10,25 @@ from pathlib import Path
 from typing import Any
 
 from pydantic import BaseModel
-from pydantic_core import to_jsonable_python
 
 from vicinal.interface import plugins
 from vicinal.interface._lookup.hints import suggest_mechanism
 from vicinal.interface.errors import ScenarioError
 from vicinal.topologies._authoring.toml_format import format_entry, format_value
 from vicinal.topologies._loading.user_classes import name_mechanism_after_function
-from vicinal.topologies._loading.validation_errors import GENERATORS, fields_by_key, taught_fields
+from vicinal.topologies._loading.validation_errors import MODEL_SELECTOR_KEYS, fields_by_key, taught_fields
 from vicinal.topologies.catalog import bundled
 from vicinal.topologies.model import Scenario, fill_default_plugins
 
+_LINE_LENGTH = 110
+_REMARK_COLUMN = 28
+# What the usual sections are for.
 _SECTIONS = {
-    "topology": "The agents, and who exchanges messages with whom. Use a `generator`, or `nodes` and "
-    f"`edges`, or a graph `file`. Generators: {', '.join(GENERATORS)}.",
+    "topology": "Who exchanges messages with whom: a `generator`, or `edges`, or a graph `file`.",
     "environment": "The problem to solve.",
-    "utilities": "The agents' private utilities, by default theta x^2 + sigma x. "
+    "utilities": "The agents' utilities, theta x^2 + sigma x. "
     'For your own, replace these keys by file = "agents.csv", with the columns agent, theta and sigma.',
     "mechanism": "The rules that the agents follow.",
-    "stopping": "When the run ends.",
 }
 # Examples that no bundled scenario provides, in a form that is easy to edit.
 _OWN_EXAMPLES = tomllib.loads("""
@@ -54,12 +54,6 @@ agent = "my_agent:agent"
 duration = 5
 eventually = ["my_agent:all_agree"]
 """)
-# A protocol function decides for itself when to return, so the usual comments on [stopping] would mislead.
-_PROTOCOL_STOPPING = """
-# The run fails unless every return value is within tolerance * scale of the expected answer.
-[stopping]
-tolerance = 1e-06             # a number in (0, 1)
-# scale = ...                 # a number > 0; without it max(1, the largest |expected|)"""
 # The modules that a mechanism's template refers to, by file name.
 TEMPLATE_MODULES = {
     "protocol": {
@@ -125,25 +119,22 @@ def build_template(mechanism: str) -> str:
     scenario = Scenario.model_validate(completed)
     lines = [
         f"# A scenario for {mechanism}" + (f", based on the example {example}." if example else "."),
-        "# Keys that are commented out are optional. `vicinal show FILE` checks your changes.",
+        "# `vicinal schema` and the reference (Scenario file) list all keys; `vicinal show` checks yours.",
         "",
         f"title = {format_value(f'My {mechanism} scenario')}",
-        f"seed = {scenario.seed}  # determines all random values",
+        _add_remark(f"seed = {scenario.seed}", "determines all random values"),
     ]
     for name in fields_by_key(Scenario):
         section = getattr(scenario, name)
-        unused = name == "utilities" and not plugins.environment(scenario.environment.kind).takes_utilities
-        unused |= name == "stopping" and plugins.names_async_agents(mechanism)
-        if name == "stopping" and mechanism == "protocol":
-            lines.append(_PROTOCOL_STOPPING)
-        elif isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
-            summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")
-            lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
+        if not isinstance(section, BaseModel):
+            continue
+        # A section may recommend values for new files that differ from its defaults.
+        values = {**data.get(name, {}), **getattr(section, "template_values", {})}
+        if values:
+            lines += ["", *_format_comment(_SECTIONS.get(name, "")), f"[{name}]"]
             for note in getattr(section, "template_notes", ()):
                 lines += _format_comment(note)
-            # A section may recommend values for new files that differ from its defaults.
-            recommended = getattr(section, "template_values", {})
-            lines += _format_section(section, {**data.get(name, {}), **recommended})
+            lines += _format_section(section, values)
     return "\n".join(lines) + "\n"
 
 
@@ -177,23 +168,23 @@ def _example_sort_key(data: Mapping[str, object], name: str) -> tuple[bool, int]
 
 
 def _format_section(section: BaseModel, values: Mapping[str, object]) -> Iterator[str]:
-    """Yield the TOML lines of one scenario section. The keys set in ``values`` come first, followed by the
-    other keys as comments that show their defaults.
-    """
-    fields = taught_fields(type(section))
-    for key in sorted(fields, key=lambda key: key not in values):
-        if key in values:
+    """Yield the TOML lines of the keys that ``values`` sets in a section. Those that say its kind lead."""
+    for key in values:
+        if key in MODEL_SELECTOR_KEYS.values():
+            yield from format_entry(key, values[key])
+    for key, field in taught_fields(type(section)).items():
+        if key in values and key not in MODEL_SELECTOR_KEYS.values():
             lines = format_entry(key, values[key])
-        else:
-            has_default = not fields[key].is_required() and fields[key].default_factory is None
-            default = to_jsonable_python(fields[key].default) if has_default else None
-            lines = [f"# {key} = {'...' if default is None else format_value(default)}"]
-        remark = fields[key].description or ""
-        line = f"{lines[0]:<28}  # {remark}".removesuffix("# ").rstrip()
-        yield from (
-            [line] if len(lines) == 1 and len(line) <= 120 else [*_format_comment(f"{key}: {remark}"), *lines]
-        )
+            remark = field.title or (field.description or "").partition(";")[0]
+            if len(lines) == 1 and len(line := _add_remark(lines[0], remark)) <= _LINE_LENGTH:
+                yield line
+            else:
+                yield from (*_format_comment(remark), *lines)
+
+
+def _add_remark(line: str, remark: str) -> str:
+    return f"{line:<{_REMARK_COLUMN}}  # {remark}" if remark else line
 
 
 def _format_comment(text: str) -> list[str]:
-    return [f"# {line}" for line in textwrap.wrap(text, 108, break_on_hyphens=False)]
+    return [f"# {line}" for line in textwrap.wrap(text, _LINE_LENGTH - len("# "), break_on_hyphens=False)]

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     import argparse
 
 DESCRIPTION = """\
-Write a scenario that runs as it is, with a comment on every key. The schema
-vicinal.schema.json is written beside it, so that editors can complete and check
-keys. Without FILE, print the scenario."""
+Write a short scenario that runs as it is, with a few words on each key. The
+schema vicinal.schema.json is written beside it, so that editors can complete and
+check all other keys. Without FILE, print the scenario."""
 EXAMPLES = """examples:
   vicinal new street.toml
   vicinal new vote.toml --mechanism apex-voting
