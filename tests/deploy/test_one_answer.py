@@ -170,3 +170,12 @@ def test_an_included_file_opens_by_its_relative_path(mosquitto, tmp_path):
     (tmp_path / "data/number.txt").write_text("4")
     scenario = write_scenario(tmp_path, "read", topology={"edges": [(0, 1)]}, include=["data/number.txt"])
     assert run_without_docker(generate(scenario)).values == {0: 4, 1: 4}
+
+
+def test_a_dollar_in_the_name_of_an_included_file_is_no_variable(tmp_path):
+    (tmp_path / "price_$USD.csv").write_text("4")
+    scenario = write_scenario(tmp_path, "read", topology={"edges": [(0, 1)]}, include=["price_$USD.csv"])
+    text = (generate(scenario).out / "compose.yaml").read_text()
+    assert "./secrets/price_$$USD.csv" in text
+    assert "/run/secrets/price_$$USD.csv" in text
+    assert "_$USD" not in text

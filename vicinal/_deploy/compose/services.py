@@ -91,7 +91,8 @@ def build_compose_document(
         "networks": _declare_networks(plan),
         "configs": {"mosquitto": {"file": "./mosquitto.conf"}},
         "secrets": {
-            secret_name_for_file(name): {"file": f"./secrets/{name}"} for name in _declare_secrets(plan)
+            secret_name_for_file(name): {"file": _escape_dollars(f"./secrets/{name}")}
+            for name in _declare_secrets(plan)
         },
         **({"volumes": {store_volume_name(host): {} for host in plan.seats}} if plan.has_stores else {}),
     }
@@ -269,12 +270,15 @@ def _image_settings(image: str) -> dict[str, object]:
 def _build_settings(checkout: str | None, dockerfile: str, target: str) -> dict[str, object]:
     if checkout is None:
         return {}
-    # Escape dollar signs, which Compose would otherwise interpolate.
-    context = checkout.replace("$", "$$")
-    build = {"context": context, "dockerfile": dockerfile, "target": target}
+    build = {"context": _escape_dollars(checkout), "dockerfile": dockerfile, "target": target}
     # The build argument is listed without a value, so Compose takes it from the environment. If the variable
     # is not set, Compose omits the argument.
     return {"build": {**build, "args": ["VICINAL_PYTHON_IMAGE"]}}
+
+
+def _escape_dollars(text: str) -> str:
+    """Return a user's text so that Compose does not read ``$NAME`` in it as a variable."""
+    return text.replace("$", "$$")
 
 
 def _restart_policy(plan: DeploymentPlan) -> dict[str, object]:
@@ -319,7 +323,7 @@ def _mount_files(*names: str) -> list[str | dict[str, str]]:
     return [
         name
         if secret_name_for_file(name) == name
-        else {"source": secret_name_for_file(name), "target": f"{SECRETS_PATH}/{name}"}
+        else {"source": secret_name_for_file(name), "target": _escape_dollars(f"{SECRETS_PATH}/{name}")}
         for name in names
     ]
 
