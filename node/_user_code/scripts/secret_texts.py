@@ -1,11 +1,13 @@
 """Decide which texts may be secrets, and so must stay out of the files that a project hands out.
 
-Nothing tells a key from a town's name. So a text is held back unless it is short, stands in the source as a
-literal or a name, names a node, or belongs to a variable that the user has declared public.
+Nothing tells a key from a town's name. So a text is held back if it is long or is the value of an environment
+variable, unless it stands in the source as a literal or a name, names a node, or belongs to a variable that
+the user has declared public.
 """
 
 import ast
 import itertools
+import os
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
@@ -21,7 +23,9 @@ from vicinal.node.secret_values import (
 if TYPE_CHECKING:
     from vicinal.node._user_code.modules.bundle import UserCodeBundle
 
-_MIN_SECRET_CHARACTERS = 8  # this spares most computed names, and no shorter key is safe anyway
+_MIN_SECRET_CHARACTERS = 8  # this spares most computed names
+# Shells and CI set variables such as SHLVL=1 and COLUMNS=80, which a computed label may equal by chance.
+_MIN_ENVIRONMENT_CHARACTERS = 3
 
 
 class SecretTexts:
@@ -42,6 +46,7 @@ class SecretTexts:
         self._public_texts: set[str | bytes] = {part for x in self._public_prefixes for part in x.split(".")}
         self._sources: set[str] = set()
         self._names: dict[str, str] = {}
+        self._environment = _list_environment_texts()
 
     def allow_literals(self, sources: Iterable[str]) -> None:
         """Count the literals in some Python code as public, and the names in it that may become keys."""
@@ -63,7 +68,8 @@ class SecretTexts:
 
         Bytes are kept as the text that they spell in Latin-1.
         """
-        if len(text) < _MIN_SECRET_CHARACTERS or text in self._public_texts:
+        may_be_secret = len(text) >= _MIN_SECRET_CHARACTERS or text in self._environment
+        if not may_be_secret or text in self._public_texts:
             return None
         if f"{variable}.".startswith(self._public_prefixes):
             return None
@@ -75,6 +81,13 @@ class SecretTexts:
             self._names[text] = name
             self.values[name] = text
         return self._names[text]
+
+
+def _list_environment_texts() -> set[str | bytes]:
+    """Return the values of the environment variables, as a program may have read them."""
+    values = {*os.environ.values(), *map(str.strip, os.environ.values())}
+    texts = {value for value in values if len(value) >= _MIN_ENVIRONMENT_CHARACTERS}
+    return {*texts, *map(os.fsencode, texts)}
 
 
 def _read_spelled_value(node: ast.AST) -> object:

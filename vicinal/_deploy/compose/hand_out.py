@@ -97,8 +97,9 @@ def compose(
     and **all private inputs** as ``scenario.toml``. A second call replaces these files, unless one has been
     edited. It needs the extra ``compose``.
 
-    A text of eight or more characters that is no literal in your source may be a key. If your code, its
-    rules or its inputs hold one, it goes to ``secrets/values.json``, which Git ignores.
+    A text that is no literal in your source may be a key, if it has eight or more characters or is the value
+    of an environment variable. If your code, its rules or its inputs hold one, it goes to
+    ``secrets/values.json``, which Git ignores.
 
     Args:
         source, agent: as for ``run``.

@@ -78,6 +78,28 @@ def test_numbers_nodes_literals_and_short_texts_stay_in_the_code(script, compose
     assert not VALUES.parent.exists()
 
 
+@pytest.mark.parametrize("reading", ['os.environ["METER"]', 'os.environ["METER"].encode()'])
+def test_a_short_text_from_the_environment_is_held_back(case, monkeypatch, reading):
+    monkeypatch.setenv("METER", "q7Zx4")
+    case(f"import os\nPIN = {reading}\nf = lambda x: len(PIN)")
+    assert list_files_with("q7Zx4") == [VALUES]
+    assert run_project().values[0] == 5
+
+
+def test_nodes_literals_and_counters_stay_although_the_environment_has_them(script, compose, monkeypatch):
+    for name, value in {"HOUSE": "no-0", "MODE": "fast", "SHLVL": "1"}.items():
+        monkeypatch.setenv(name, value)
+    study = script("""
+        import networkx as nx
+        graph = nx.path_graph([f"no-{k}" for k in range(2)])
+        LABELS = [min(graph), min("fast", "slow"), *map(str, range(2))]
+        def agent(config):
+            yield Say(1)
+            return LABELS
+        """)
+    assert "secret" not in compose(study.graph, study.agent)
+
+
 def test_the_advice_makes_a_variable_public_and_leaves_no_folder(case):
     source = READ + "f = lambda x: KEY"
     assert "as in public=['KEY']" in case(source)[1]
