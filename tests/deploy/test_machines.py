@@ -108,7 +108,7 @@ def test_a_folder_holds_only_its_own_input_and_login(deploy, out):
     assert all(f"vicinal start {folder}" in printed for folder in folders)
     files = list_files(out / "agent-a")
     assert sorted(files) == [
-        f"secrets/{name}" for name in (".generated", "ca.pem", "lab_agents.py", "part.json")
+        f"secrets/{name}" for name in (".generated", ".gitignore", "ca.pem", "lab_agents.py", "part.json")
     ]
     content = b"".join(files.values()).decode()
     other = json.loads((out / "agent-b/secrets/part.json").read_text())["agents"][0]

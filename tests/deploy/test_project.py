@@ -145,7 +145,7 @@ def test_only_secrets_differ_when_it_is_written_again(compose):
         second.out / ".env"
     ).read_text()
     for file in (first.out / "secrets").iterdir():
-        if file.name not in ("scenario.json", ".generated"):
+        if file.name not in ("scenario.json", ".generated", ".gitignore"):
             assert file.read_bytes() != (second.out / "secrets" / file.name).read_bytes(), file.name
 
 

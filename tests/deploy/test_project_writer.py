@@ -4,6 +4,7 @@ import codecs
 
 import pytest
 
+from vicinal._base.system.private_folders import IGNORE_EVERYTHING
 from vicinal._cli.entry_point import main
 from vicinal._deploy.secrets_folder import INDEX_FILE
 
@@ -134,6 +135,6 @@ def test_an_earlier_version_s_secrets_folder_loses_no_file_of_the_user_s(command
     (project / "secrets/ca").write_text("mine")
     assert generate(command) == 0
     (backup,) = project.glob("former-secrets-*")
-    assert read_files(backup) == {backup / ".gitignore": b"*\n", backup / "secrets/ca": b"mine"}
+    assert read_files(backup) == {backup / ".gitignore": IGNORE_EVERYTHING, backup / "secrets/ca": b"mine"}
     assert backup.stat().st_mode & 0o777 == 0o700
     assert f"moved ca, which the project does not use, to {backup}" in caplog.text

@@ -1,12 +1,12 @@
 """``vicinal deviate --equilibrium``: let every agent lie, and print where play settles."""
 
-import contextlib
 from typing import TYPE_CHECKING
 
 from rich.console import Console
 from rich.text import Text
 
 from vicinal._base.spelling import format_count
+from vicinal._base.system.private_folders import remove_unused_folder
 from vicinal._cli import standard_streams
 from vicinal._results.record.run_files import directory
 from vicinal._show.figures.canvas import warn_unless_matplotlib
@@ -50,8 +50,7 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
             equilibria = search_equilibria(loaded, options, counter.advance)
     except BaseException:
         if out is not None:
-            with contextlib.suppress(OSError):  # it is no longer empty, or is gone
-                out.rmdir()  # so that the same command can be given again
+            remove_unused_folder(out)  # so that the same command can be given again
         raise
     out = out or directory.create_run_directory(None, directory.new_run_id(f"equilibrium-{loaded.spec.name}"))
     data = equilibria.as_dict()

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from vicinal._base.system.portability import O_BINARY, change_owner, is_posix
+from vicinal._base.system.private_folders import IGNORE_EVERYTHING, IGNORE_FILE, make_private_folder
 from vicinal._deploy.project_writer import foreign_file_error, list_files
 
 SECRETS_FOLDER = "secrets"
@@ -39,7 +40,7 @@ def _is_from_earlier_version(folder: Path) -> bool:
 def _set_aside(folder: Path, names: Collection[str]) -> None:
     """Move files that may be the user's into a new private folder beside ``folder``, which Git ignores."""
     backup = Path(tempfile.mkdtemp(prefix="former-secrets-", dir=folder.parent))
-    (backup / ".gitignore").write_text("*\n")
+    make_private_folder(backup)
     for name in names:
         destination = backup / SECRETS_FOLDER / name
         destination.parent.mkdir(parents=True, exist_ok=True)
@@ -58,6 +59,7 @@ def replace_secrets_directory(
     """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
     clients from connecting to the broker.
     """
+    files = {**files, IGNORE_FILE: IGNORE_EVERYTHING}  # the folder may be copied out of its project
     index = "".join(f"{name}\n" for name in sorted(files)).encode()
     staging = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:

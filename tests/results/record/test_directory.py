@@ -36,7 +36,12 @@ def test_a_password_in_the_scenario_does_not_reach_the_record(tmp_path):
     )
     run_dir = directory.create_run_directory(tmp_path / "run", "run")
     scenario_files.write_scenario_and_metadata(run_dir, load_scenario(scenario), "run", {})
-    assert sorted(path.name for path in run_dir.iterdir()) == ["meta.json", "resolved.json", "scenario.toml"]
+    assert sorted(path.name for path in run_dir.iterdir()) == [
+        ".gitignore",
+        "meta.json",
+        "resolved.json",
+        "scenario.toml",
+    ]
     for path in run_dir.iterdir():
         assert "s3cr3t" not in path.read_text()
     assert json.loads((run_dir / "meta.json").read_text())["run"] == "run"

@@ -75,7 +75,8 @@ def test_the_key_command_prints_only_the_public_key_and_never_replaces_the_secre
         out, err = capsys.readouterr()
         assert out == SecretKey.from_pem((state / SECRET_KEY_FILE).read_bytes()).public + "\n"
         assert err.startswith(verb)
-    assert [stat.S_IMODE(path.stat().st_mode) for path in state.iterdir()] == [0o600]
+    assert {path.name for path in state.iterdir()} == {".gitignore", SECRET_KEY_FILE}
+    assert stat.S_IMODE((state / SECRET_KEY_FILE).stat().st_mode) == 0o600
     (state / SECRET_KEY_FILE).write_text(PASTED_SECRET[:70])
     assert main(["network", "key", "--state", str(state)]) == 2
     assert PASTED_SECRET[30:70] not in capsys.readouterr().err

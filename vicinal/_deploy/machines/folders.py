@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.build import build_id
 from vicinal._base.system.portability import lock_file
+from vicinal._base.system.private_folders import make_private_folder
 from vicinal._deploy.secrets_folder import SECRETS_FOLDER
 from vicinal._results.record.run_files.files import read_json
 from vicinal.broker import topics
@@ -150,7 +151,7 @@ def occupy_folder(folder: Path) -> Iterator[None]:
     """
     with ExitStack() as stack:
         try:
-            (folder / STATE_FOLDER).mkdir(mode=0o700, exist_ok=True)
+            make_private_folder(folder / STATE_FOLDER)
             stack.enter_context(lock_file(folder / STATE_FOLDER / "lock"))
         except BlockingIOError:
             raise UserError(f"{folder}: is already running on this machine; stop that first") from None

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.system.atomic_files import write_file_durably
+from vicinal._base.system.private_folders import make_private_folder
 from vicinal._base.user_errors import as_user_error
 from vicinal._standing.service.credentials import BrokerLogin, read_login
 from vicinal.broker import access
@@ -71,7 +72,7 @@ def format_home_options(state: Path, address: Address = _DEFAULT_ADDRESS) -> str
 
 def _create_login_if_missing(path: Path) -> BrokerLogin:
     try:
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_private_folder(path.parent)
         if not path.exists():
             write_file_durably(path, BrokerLogin("owner", access.new_password()).as_toml().encode(), 0o600)
     except OSError as error:

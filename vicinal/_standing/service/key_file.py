@@ -7,6 +7,7 @@ import shlex
 import tempfile
 from typing import TYPE_CHECKING
 
+from vicinal._base.system.private_folders import make_private_folder
 from vicinal._standing.files.keys import NO_KEYS
 from vicinal.errors import UserError
 from vicinal.node._privacy.requirement import describe_missing_cryptography
@@ -33,7 +34,7 @@ def create_key_if_missing(state: Path) -> tuple[SecretKey, bool]:
 
     path, created = state / SECRET_KEY_FILE, False
     try:
-        state.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_private_folder(state)
         if not path.exists():
             # The temporary file has mode 0600. Linking it is atomic and, unlike renaming, replaces nothing.
             with tempfile.NamedTemporaryFile(dir=state, prefix=".new-") as file:

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.system.atomic_files import replace_atomically, write_file_durably
 from vicinal._base.system.portability import lock_file
+from vicinal._base.system.private_folders import is_own_ignore_file, make_private_folder
 from vicinal._results.record.measurements.arrow import to_arrow_file
 from vicinal._results.record.run_files.directory import advise_writable_out
 from vicinal._results.record.run_files.earlier_words import recognise_verdict_case
@@ -149,7 +150,7 @@ def _is_left_by_failed_start(path: Path) -> bool:
     """Return whether a sweep creates this file before it has written ``sweep.json``."""
     if path.name == CELLS_FILE:
         return path.stat().st_size == 0
-    return path.name in (f".{CELLS_FILE}.lock", f".{MANIFEST_FILE}.tmp")
+    return path.name in (f".{CELLS_FILE}.lock", f".{MANIFEST_FILE}.tmp") or is_own_ignore_file(path)
 
 
 def _list_derived_files(directory: Path) -> list[Path]:
@@ -196,6 +197,7 @@ class FinishedCells:
         log = self.directory / CELLS_FILE
         own = {log, self.directory / MANIFEST_FILE, self.directory / f".{CELLS_FILE}.lock"}
         own.update(_list_derived_files(self.directory))
+        own.update(filter(is_own_ignore_file, self.directory.iterdir()))
         own.update([file.parent for file in own])
         if log.stat().st_size == 0 and own.issuperset(self.directory.rglob("*")):
             shutil.rmtree(self.directory, ignore_errors=True)  # it may be the working folder
@@ -203,7 +205,7 @@ class FinishedCells:
     def _open(self, stack: contextlib.ExitStack) -> None:
         directory = self.directory
         try:
-            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            make_private_folder(directory)
             manifest = directory / MANIFEST_FILE
             if not manifest.is_file() and not all(map(_is_left_by_failed_start, directory.iterdir())):
                 raise UserError(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import choose_spelling, spell_option
+from vicinal._base.system.private_folders import make_private_folder
 from vicinal._studies.sweep.options import CELLS_FILE
 from vicinal._studies.sweep.storing.finished_cells import FORMAT, read_requested_runs
 from vicinal._studies.sweep.storing.row_notices import announce_unfinished_sweep
@@ -42,7 +43,7 @@ def choose_default_folder(sweep: PreparedSweep, *, resumes: bool, progress: bool
 def _reserve_folder(folder: Path) -> bool:
     """Create a folder. Return False if the same call in another process or thread was quicker."""
     try:
-        folder.mkdir(mode=0o700, parents=True)
+        make_private_folder(folder, exist_ok=False)
     except OSError:  # opening the folder reports any other cause
         return not folder.exists()
     return True
