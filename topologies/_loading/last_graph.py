@@ -3,9 +3,9 @@
 import gc
 import hashlib
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from vicinal._base.input_snapshot import compute_once
+from vicinal._base.input_snapshot import compute_once_here
 from vicinal.topologies._graphs.generators import DeterministicGenerator, GraphGenerator
 from vicinal.topologies._loading.graph_building import build_any_graph
 
@@ -31,16 +31,13 @@ class _LastGraph:
         if is_large:
             gc.collect()
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        return _LastGraph, ()  # a worker builds its own
-
 
 def reuse_or_build_graph(topology: AnyTopology, seed: int, folder: Path, for_function: bool) -> BuiltGraph:
     """Return what ``build_any_graph`` returns. A file stays as the job first read it.
 
     Its fields may be replaced. Their content is shared with other scenarios, and must not be changed.
     """
-    last = compute_once("last graph", _LastGraph)
+    last = compute_once_here("last graph", _LastGraph)
     # Unlike `==`, the text tells the node or the weight 1 from 1.0, and shows the order of attributes.
     section = hashlib.sha256(repr(topology).encode()).digest()
     uses_seed = isinstance(topology, GraphGenerator) and not isinstance(topology, DeterministicGenerator)

@@ -43,6 +43,7 @@ class InputSnapshot:
         write_times: the time of modification of each of those files that is no module, in nanoseconds.
         watched_folders: the files of each folder in ``include``.
         computed: the values of ``compute_once``.
+        computed_here: those of ``compute_once_here``, which are not pickled.
     """
 
     contents: dict[Path, bytes | Path] = field(default_factory=dict, repr=False)
@@ -51,6 +52,10 @@ class InputSnapshot:
     write_times: dict[Path, int] = field(default_factory=dict)
     watched_folders: dict[Path, set[Path]] = field(default_factory=dict)
     computed: dict[Hashable, object] = field(default_factory=dict, repr=False)
+    computed_here: dict[Hashable, object] = field(default_factory=dict, repr=False)
+
+    def __getstate__(self) -> dict[str, object]:
+        return vars(self) | {"computed_here": {}}
 
     def name_data_digests(self, folder: Path) -> dict[str, str]:
         """Return ``data_digests`` by the names that the files have for a scenario in ``folder``."""
@@ -151,10 +156,18 @@ def input_size(path: Path) -> int:
 
 def compute_once[T](key: Hashable, compute: Callable[[], T]) -> T:
     """Return the job's first value of ``compute()`` for this key. It must be small and picklable."""
-    computed = _current_snapshot().computed
-    if key not in computed:
-        computed[key] = compute()
-    return cast("T", computed[key])
+    return _get_or_compute(_current_snapshot().computed, key, compute)
+
+
+def compute_once_here[T](key: Hashable, compute: Callable[[], T]) -> T:
+    """Do as ``compute_once`` for a value that stays in this process. A worker computes its own."""
+    return _get_or_compute(_current_snapshot().computed_here, key, compute)
+
+
+def _get_or_compute[T](values: dict[Hashable, object], key: Hashable, compute: Callable[[], T]) -> T:
+    if key not in values:
+        values[key] = compute()
+    return cast("T", values[key])
 
 
 def note_data_digest(path: Path, digest: str) -> None:
