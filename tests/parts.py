@@ -46,7 +46,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(marker)
     # Agents may report to a test in its variables. The manual's code must pass as it does for a user.
     if not (item.get_closest_marker("shared_state") or item.get_closest_marker("first_book")):
-        item.add_marker(pytest.mark.vicinal_ignore("shared-state"))
+        item.add_marker(pytest.mark.vicinal_ignore("shared-state", "undeclared-variable"))
 
 
 def unmark_core_cases(cases: list[pytest.Function], marker: pytest.Mark) -> None:

@@ -477,8 +477,8 @@ def test_an_exception_in_a_task_group_or_callback_is_reported_by_its_own_class()
 @pytest.mark.parametrize(
     ("call", "name"),
     [
-        (lambda: time.time(), "time.time"),
-        (lambda: time.monotonic_ns(), "time.monotonic_ns"),
+        (lambda: time.perf_counter(), "time.perf_counter"),
+        (lambda: time.process_time_ns(), "time.process_time_ns"),
         (lambda: time.sleep(0), "time.sleep"),
         (lambda: datetime.datetime.now(), "datetime.now"),
         (lambda: random.choice("ab"), "the global generator of `random`"),

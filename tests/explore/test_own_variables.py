@@ -1,22 +1,23 @@
 """In a simulation each agent has its own variables, and no test passes because of that."""
 
+import ast
 import asyncio
 import collections
 import functools
 import gc
 import heapq
 import itertools
-import logging
 import os
 import random
+import re
 import shlex
 import sys
+import threading
 import time
 import types
 import typing
 import uuid
 import weakref
-from unittest import mock
 
 import numpy as np
 import pytest
@@ -125,6 +126,17 @@ def catch_failure(call, *arguments, **options):
     return caught.value
 
 
+def read_advice(text):
+    """Return the two declarations that a failure offers: shared, and own."""
+    return [ast.literal_eval(x) for x in re.findall(r"pass variables=(\{.*?\})", str(text))[:2]]
+
+
+def ask(call, *arguments, **options):
+    failure = catch_failure(call, *arguments, **options)
+    assert failure.check == "undeclared-variable"
+    return read_advice(failure.reason)
+
+
 def assert_replays(failure, **names):
     line = str(failure).partition("To reproduce: ")[2].partition("\n")[0]
     repeated = catch_failure(eval, line, globals() | names)
@@ -134,6 +146,7 @@ def assert_replays(failure, **names):
 @pytest.mark.parametrize("expression", AGENTS)
 def test_a_crash_gives_an_agent_new_variables_in_every_run(lock, expression):
     options = {"duration": 1, "always": [one_holder]}
+    _, options["variables"] = ask(vicinal.Simulation(STAR, eval(expression, vars(lock)), **options).run)
     for _ in range(2):
         vicinal.Simulation(STAR, eval(expression, vars(lock)), **options).run()
         simulation = vicinal.Simulation(STAR, eval(expression, vars(lock)), faults=CRASH, **options)
@@ -142,7 +155,7 @@ def test_a_crash_gives_an_agent_new_variables_in_every_run(lock, expression):
 
 
 @pytest.mark.parametrize("call", [search, explore, simulate])
-def test_a_memo_with_a_flag_passes_in_silence(call, caplog):
+def test_a_table_with_a_flag_passes_in_silence_once_it_is_declared(call, caplog):
     squares, is_filled = None, False
 
     async def agent(node):
@@ -152,8 +165,31 @@ def test_a_memo_with_a_flag_passes_in_silence(call, caplog):
         node.broadcast(squares[node.id])
         await asyncio.sleep(2)
 
+    _, own = ask(call, agent)
+    caplog.clear()
+    call(agent, variables=own)
+    assert (squares, caplog.messages) == (None, [])
+
+
+@pytest.mark.parametrize("call", [search, explore, simulate])
+def test_a_memo_needs_no_declaration(call, caplog):
+    memo = {}
+
+    def square(x):
+        if x not in memo:
+            memo[x] = x * x
+        return memo[x]
+
+    @functools.cache
+    def cube(x):
+        return x * square(x)
+
+    async def agent(node):
+        node.broadcast(square(node.id) + cube(node.id))
+        await asyncio.sleep(2)
+
     call(agent)
-    assert (squares is None, caplog.messages) == (call is not simulate, [])  # a test keeps what it reads
+    assert caplog.messages == []
 
 
 class Entry(typing.NamedTuple):
@@ -174,26 +210,6 @@ def test_a_sum_in_an_agents_attribute_changes_no_class():
     assert "Each agent has its own" not in str(catch_failure(search, Voter))
 
 
-@pytest.mark.extended("takes a second")
-def test_a_trial_gets_a_plan_whose_held_messages_are_unused():
-    heard = {}
-
-    async def agent(node):
-        node.store["starts"] = node.store.get("starts", 0) + 1
-        node.broadcast("hello")
-        async for message in node:
-            heard[message.body] = heard.get(message.body) or message.sender
-            node.state["kinds"] = len(heard)
-            if message.body == "hello":
-                node.send(message.sender, "welcome")
-
-    def knows_two_kinds_at_most(net):
-        return all(state.get("kinds", 0) <= 2 for state in net.states.values())
-
-    tried = vicinal.explore(PATH, agent, duration=2, steps=6000, always=[knows_two_kinds_at_most], hold=True)
-    assert tried.runs > 50
-
-
 def build_counting_agent(holders):
     async def agent(node):
         heapq.heappush(holders, node.id)  # a change that the code does not show
@@ -211,16 +227,17 @@ def step(agent, *always, **options):
 
 
 @pytest.mark.parametrize("call", [search, explore, simulate, step])
-def test_a_test_that_judges_through_a_variable_sees_all_agents(call):
+def test_a_test_that_judges_through_a_variable_sees_all_agents_once_it_is_shared(call):
     agent = build_counting_agent([])
-    failure = catch_failure(call, agent, nobody_has_company)
+    shared, own = ask(call, agent, nobody_has_company)
+    assert (shared, own) == ({"holders": "shared"}, {"holders": "own"})
+    call(agent, nobody_has_company, variables=own)
+    failure = catch_failure(call, agent, nobody_has_company, variables=shared)
     assert failure.check == "nobody_has_company"
-    assert "pass variables={'holders': 'own'}" in str(failure)
-    call(agent, nobody_has_company, variables={"holders": "own"})
-    assert_replays(failure, agent=agent)
+    assert_replays(failure, agent=build_counting_agent([]))
 
 
-def test_explore_tries_its_faults_with_shared_variables_too():
+def test_a_shared_variable_outlasts_the_crashes_that_explore_tries():
     restarted = []
 
     async def agent(node):
@@ -231,7 +248,7 @@ def test_explore_tries_its_faults_with_shared_variables_too():
             node.state["company"] = any(other != node.id for other in restarted)
             await asyncio.sleep(0.2)
 
-    failure = catch_failure(explore, agent, nobody_has_company)
+    failure = catch_failure(explore, agent, nobody_has_company, variables={"restarted": "shared"})
     assert failure.faults
     assert_replays(failure, agent=agent)
 
@@ -249,7 +266,10 @@ def test_a_lock_in_one_variable_cannot_hide_from_a_test_in_another(call):
         inside.clear()
         door.clear()
 
-    assert "all agents shared inside," in str(catch_failure(call, agent, nobody_has_company))
+    assert ask(call, agent, nobody_has_company)[0] == {"door": "shared", "inside": "shared"}
+    _, declared = ask(call, agent, lambda net: len(net.states) < 4, variables={"inside": "shared"})
+    assert declared == {"inside": "shared", "door": "own"}
+    assert catch_failure(call, agent, nobody_has_company, variables=declared).check == "nobody_has_company"
 
 
 @pytest.mark.parametrize("gap", [0.0, 0.2])
@@ -263,7 +283,8 @@ def test_an_assert_in_a_stepped_simulation_sees_all_agents(gap):
         await asyncio.sleep(0.1)
         inside.remove(node.id)
 
-    with vicinal.Simulation(PATH, agent) as simulation:
+    shared, _ = ask(vicinal.Simulation(PATH, agent).advance, 1)
+    with vicinal.Simulation(PATH, agent, variables=shared) as simulation:
         if gap:
             simulation.advance(1)
         else:
@@ -288,7 +309,7 @@ def test_a_variable_that_both_agents_and_a_condition_read_must_be_declared():
             holders.add(node.id)
 
     failure = catch_failure(search, agent, lambda net: len(holders) <= 1)
-    assert failure.check == "shared-state"
+    assert failure.check == "undeclared-variable"
     assert "variables={'holders': 'shared'}" in failure.reason
     assert search(agent, lambda net: len(holders) <= 1, variables={"holders": "shared"}) == 2
 
@@ -349,24 +370,26 @@ def test_an_agent_takes_each_job_of_a_test_once():
                 done.append(jobs[node.id].pop())
             await asyncio.sleep(0.1)
 
-    with vicinal.Simulation(PATH, work) as simulation:
+    with vicinal.Simulation(PATH, work, variables={"jobs": "shared"}) as simulation:
         for agent, job in [(0, "a"), (1, "b"), (0, "c")]:
             jobs[agent].append(job)
             simulation.advance(1)
     assert done == ["a", "b", "c"]
 
 
+@pytest.mark.vicinal_unchecked
 def test_an_assert_in_a_single_run_sees_all_agents():
     leaders = {}
 
     async def agent(node):
         assert leaders.setdefault("term 1", node.id) == node.id
 
-    advice = {"mechanism.variables": {"leaders": "own"}}
-    with pytest.raises(vicinal.RunFailed, match=f"AssertionError(?s:.*)pass overrides={advice}"):
-        vicinal.run(PATH, agent, virtual=True)
-    leaders.clear()
-    assert vicinal.run(PATH, agent, virtual=True, overrides=advice).passed
+    result = vicinal.run(PATH, agent, virtual=True)
+    assert not result.passed
+    shared, own = read_advice(result.notices[0])
+    assert vicinal.run(PATH, agent, virtual=True, variables=own).passed
+    with pytest.raises(vicinal.RunFailed, match="AssertionError"):
+        vicinal.run(PATH, agent, virtual=True, variables=shared)
 
 
 def test_a_change_between_two_steps_reaches_an_agent_that_holds_a_part_of_the_value():
@@ -400,7 +423,7 @@ def test_each_change_between_two_steps_reaches_an_array_of_any_size(size):
         return read, lambda level: levels.put(0, level)
 
     agent, set_level = create_plant()
-    with vicinal.Simulation(PATH, agent) as simulation:
+    with vicinal.Simulation(PATH, agent, variables={"levels": "own"}) as simulation:
         for level in range(3):
             set_level(level)
             simulation.advance(0.2)
@@ -408,7 +431,7 @@ def test_each_change_between_two_steps_reaches_an_array_of_any_size(size):
 
 
 @pytest.mark.parametrize("size", [2, 10_000])
-def test_an_array_of_any_size_must_not_outlast_a_crash_unseen(size):
+def test_a_test_cannot_read_an_array_of_any_size_in_vain(size):
     totals = np.zeros(size)
 
     async def count(node):
@@ -422,7 +445,7 @@ def test_an_array_of_any_size_must_not_outlast_a_crash_unseen(size):
             simulation.kill(1)
             return totals[0]
 
-    with pytest.raises(vicinal.Failure, match="agents change and read totals"):
+    with pytest.raises(vicinal.Failure, match="its own copy of totals"):
         crash_and_read()
 
 
@@ -447,7 +470,44 @@ def test_a_search_simulates_clocks_and_random_numbers_and_its_replay_does_too():
     failure = catch_failure(explore, agent)
     assert time.time is real
     assert_replays(failure, agent=agent)
-    simulate(agent)  # on the real clocks, no agent has waited so long
+
+
+async def wait_by_the_clock(node):
+    began = time.time(), time.monotonic(), time.perf_counter()
+    await asyncio.sleep(1000)
+    return (
+        round(time.time() - began[0]),
+        round(time.monotonic() - began[1]),
+        time.perf_counter() - began[2] < 999,
+    )
+
+
+def test_every_call_in_virtual_time_simulates_the_clocks_except_perf_counter():
+    expected = dict.fromkeys(range(3), (1000, 1000, True))
+    options = {"virtual": True, "duration": 2000}
+    assert vicinal.Simulation(PATH, wait_by_the_clock, duration=2000).run().results == expected
+    assert dict(vicinal.run(PATH, wait_by_the_clock, out=False, **options).values) == expected
+    rows = vicinal.sweep(PATH, wait_by_the_clock, metrics=lambda x: {"waited": x.values[0][1]}, **options)
+    assert set(rows["waited"]) == {1000}
+
+
+async def draw(node):
+    return random.random(), os.urandom(8)
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: vicinal.Simulation(PATH, draw).run().results[0],
+        lambda: vicinal.run(PATH, draw, virtual=True, out=False).values[0],
+    ],
+)
+def test_outside_a_search_random_numbers_follow_the_users_seed(call):
+    state = random.getstate()
+    numbers, entropy = zip(*(random.seed(k) or call() for k in (0, 1, 0)), strict=True)
+    random.setstate(state)
+    assert numbers[0] == numbers[2] != numbers[1]
+    assert len(set(entropy)) == 3
 
 
 @pytest.mark.parametrize("step", ["1 / (time.time() - began)", "while time.time() < began + 1: pass"])
@@ -486,7 +546,7 @@ def test_no_value_of_a_run_stays_alive():
             async def run(self, node):
                 Agent.seen[node.id] = node.state[0] = len(Agent.seen)
 
-        simulate(Agent)
+        simulate(Agent, variables={"Agent.seen": "own"})
         return [weakref.ref(Agent), weakref.ref(Agent.seen[0])]
 
     references = simulate_and_refer()
@@ -516,7 +576,7 @@ def alone(net):
 @pytest.mark.parametrize(
     "options", [[], ["--explore", "--steps=700"], ["--explore", "--steps=700", "--jobs=2"]]
 )
-def test_the_command_line_replays_a_trial_and_takes_its_advice(tmp_path, capsys, options):
+def test_the_command_line_takes_its_advice_and_replays_with_it(tmp_path, capsys, options):
     from vicinal._cli.entry_point import main
 
     module = f"judged_{next(MODULE_NUMBERS)}"
@@ -528,13 +588,14 @@ def test_the_command_line_replays_a_trial_and_takes_its_advice(tmp_path, capsys,
     )
     command = ["simulate", str(scenario), *options]
     assert main(command) == 1
-    output = capsys.readouterr().out
-    advice = shlex.split(output.partition("its own, add ")[2].partition("\n")[0])
-    assert main([*command, *advice]) == 0
-    assert main(shlex.split(output.rpartition("replay: vicinal ")[2])) == 1
+    shared, own = re.findall(r"add --set '(.*?)'", " ".join("".join(capsys.readouterr()).split()))[:2]
+    assert main([*command, "--set", own]) == 0
+    assert main([*command, "--set", shared]) == 1
+    assert main(shlex.split(capsys.readouterr().out.rpartition("replay: vicinal ")[2])) == 1
+    assert "alone" in "".join(capsys.readouterr())
 
 
-def test_a_simulation_shares_the_local_variables_that_lead_to_its_tests_verdict():
+def test_a_simulation_asks_about_the_local_variables_that_lead_to_its_tests_verdict():
     leaders, usurpers = {}, []
 
     async def agent(node):
@@ -542,7 +603,8 @@ def test_a_simulation_shares_the_local_variables_that_lead_to_its_tests_verdict(
             usurpers.append(node.id)
         leaders[1] = node.id
 
-    vicinal.Simulation(PATH, agent).run()
+    shared, _ = ask(vicinal.Simulation(PATH, agent).run)
+    vicinal.Simulation(PATH, agent, variables=shared).run()
     assert len(usurpers) == 2
 
 
@@ -558,14 +620,14 @@ def test_an_agent_takes_each_command_of_its_test_once():
                 node.state["shots"] += 1
             await asyncio.sleep(0.1)
 
-    with vicinal.Simulation(PATH, agent) as simulation:
+    with vicinal.Simulation(PATH, agent, variables={"fire": "shared"}) as simulation:
         for _ in range(2):
             fire = True
             simulation.advance(0.2)
         assert simulation.states[0]["shots"] == 2
 
 
-def test_a_stepped_simulation_repeats_its_crashes_with_shared_variables():
+def test_a_shared_variable_outlasts_the_crashes_of_a_stepped_simulation():
     def build_agent(restarted):
         async def agent(node):
             if node.store.get("started"):
@@ -576,56 +638,67 @@ def test_a_stepped_simulation_repeats_its_crashes_with_shared_variables():
 
         return agent
 
-    simulation = vicinal.Simulation(PATH, build_agent([]), always=[nobody_has_company])
+    simulation = vicinal.Simulation(
+        PATH, build_agent([]), always=[nobody_has_company], variables={"restarted": "shared"}
+    )
     simulation.advance(0.1)
     for agent in range(2):
         simulation.kill(agent, down=0.1)
-    assert "all agents shared restarted" in str(catch_failure(simulation.advance, 1))
+    assert catch_failure(simulation.advance, 1).check == "nobody_has_company"
 
 
-def test_a_virtual_run_is_repeated_with_shared_variables():
+def test_a_virtual_run_with_conditions_raises_until_its_variable_is_declared():
     options = {"virtual": True, "always": [nobody_has_company], "out": False}
-    advice = {"mechanism.variables": {"holders": "own"}}
-    result = vicinal.run(PATH, build_counting_agent([]), **options)
-    assert (result.passed, f"pass overrides={advice}" in result.notices[0]) == (False, True)
-    assert vicinal.run(PATH, build_counting_agent([]), overrides=advice, **options).passed
+    with pytest.raises(vicinal.RunFailed) as caught:
+        vicinal.run(PATH, build_counting_agent([]), **options)
+    shared, own = read_advice(caught.value)
+    assert vicinal.run(PATH, build_counting_agent([]), variables=own, **options).passed
+    failure = catch_failure(vicinal.run, PATH, build_counting_agent([]), variables=shared, **options)
+    assert failure.check.endswith("nobody_has_company")
 
 
-@pytest.mark.parametrize("with_mock", [False, True])
-def test_repetitions_do_no_harm_to_a_test_that_steps_a_plant(with_mock, capsys):
-    def build_agent(squares, report):
-        async def agent(node):
-            await asyncio.sleep(0.2)
-            report(squares.setdefault(2, 4))
-            node.state["company"] = squares[2] != node.state.get("level")
-            await asyncio.sleep(9)
+@pytest.mark.parametrize("kind", ["own", "shared"])
+def test_no_agent_is_executed_twice(kind, tmp_path):
+    table = {}
 
-        return agent
+    async def agent(node):
+        node.state["holds"] = table.setdefault("holder", 0) == node.id
+        (tmp_path / f"mail {len(os.listdir(tmp_path))}").touch()
 
-    report = mock.Mock() if with_mock else print
-    with vicinal.Simulation(PATH, build_agent({}, report), always=[nobody_has_company]) as simulation:
-        simulation.advance(0.1)
-        for state in simulation.states.values():
-            state["level"] = 4
-        simulation.advance(1)
-    assert (report.call_count if with_mock else capsys.readouterr().out.count("4")) == 3
+    simulate(agent, variables={"table": kind})
+    vicinal.run(PATH, agent, virtual=True, always=[one_holder], variables={"table": kind}, out=False)
+    assert len(list(tmp_path.glob("mail *"))) == 6
 
 
-def test_repetitions_leave_the_notes_of_a_condition_alone():
-    def count_checks(**options):
-        times = []
+@pytest.mark.parametrize("call", [search, simulate])
+def test_agents_that_claim_by_removing_each_succeed(call):
+    free = ["printer"]
 
-        def note(net):
-            times.append(net.now)
-            return len(net.states) < 4
+    async def agent(node):
+        try:
+            free.remove("printer")
+        except ValueError:
+            return
+        node.state["holds"] = True
 
-        simulate(build_counting_agent([]), note, **options)
-        return len(times)
-
-    assert count_checks() == count_checks(variables={"holders": "own"}) > 0
+    assert catch_failure(call, agent).check == "one_holder"
 
 
-def test_a_simulation_shares_what_its_test_reads_however_agents_fill_it():
+@pytest.mark.parametrize("kind", [asyncio.Event, threading.Event])
+def test_an_event_that_one_agent_sets_does_not_reach_another(kind):
+    ready = kind()
+
+    async def agent(node):
+        if node.id == 0:
+            ready.set()
+        await asyncio.sleep(0.1)
+        return ready.is_set()
+
+    _, own = ask(simulate, agent)
+    assert simulate(agent, variables=own).results == {0: True, 1: False, 2: False}
+
+
+def test_a_simulation_asks_about_what_its_test_reads_however_agents_fill_it():
     heap, rows, bonus = [], {0: [], 1: []}, collections.defaultdict(int)
 
     async def agent(node):
@@ -634,12 +707,9 @@ def test_a_simulation_shares_what_its_test_reads_however_agents_fill_it():
             row.append(1)
         await asyncio.sleep(9)
 
-    simulation = vicinal.Simulation(PATH, agent, duration=1)
-    simulation.advance(0.1)
+    shared, _ = ask(vicinal.Simulation(PATH, agent).advance, 0.1)
+    vicinal.Simulation(PATH, agent, variables=shared).advance(0.1)
     assert (sorted(heap), rows) == ([0, 1, 2], {0: [1, 1, 1], 1: [1, 1, 1]})
-    assert len(bonus) == 3
-    simulation.kill(0, down=0.1)
-    assert "read heap, rows," in catch_failure(simulation.run).reason  # they have outlasted the crash
 
 
 def test_recorders_in_a_table_stay_the_tests_in_a_search():
@@ -675,7 +745,7 @@ def test_a_lock_in_the_environment_breaks(monkeypatch):
     assert os.environ["VICINAL_TEST_HOLDER"] == ""
 
 
-def test_a_simulation_whose_agents_raise_is_repeated_with_shared_variables():
+def test_a_simulation_whose_agents_raise_sees_them_all_through_a_shared_variable():
     def build_agent(inside):
         def require(condition):
             if not condition:
@@ -687,10 +757,14 @@ def test_a_simulation_whose_agents_raise_is_repeated_with_shared_variables():
 
         return agent
 
-    assert catch_failure(vicinal.Simulation(PATH, build_agent(set())).run).check == "RuntimeError"
+    shared, _ = ask(vicinal.Simulation(PATH, build_agent(set())).run)
+    assert (
+        catch_failure(vicinal.Simulation(PATH, build_agent(set()), variables=shared).run).check
+        == "RuntimeError"
+    )
 
 
-def test_a_peak_that_a_test_reads_after_a_search_counts_all_agents():
+def test_a_peak_of_all_agents_must_be_read_during_a_search():
     inside = peak = 0
 
     async def agent(node):
@@ -700,8 +774,10 @@ def test_a_peak_that_a_test_reads_after_a_search_counts_all_agents():
         await asyncio.sleep(0.2)
         inside -= 1
 
-    search(agent)
-    assert peak == 3
+    shared, _ = ask(search, agent)
+    assert "read it in a condition" in catch_failure(search, agent, variables=shared).reason
+    assert search(agent, lambda net: peak <= 3, eventually=[lambda net: peak == 3], variables=shared) == 2
+    assert peak == 0
 
 
 def build_roster_agents():
@@ -741,75 +817,13 @@ def build_roster_agents():
         ("listed", [1, 2, 3]),
         ("counted", [1, 2, 3]),
         ("elected", [False, False, True]),
-        ("counting_its_calls", [1, 1, 1]),
+        ("counting_its_calls", [1, 2, 3]),
     ],
 )
-def test_a_simulation_shares_a_variable_in_which_agents_only_enter_themselves(name, results):
-    assert sorted(vicinal.Simulation(PATH, build_roster_agents()[name]).run().results.values()) == results
+def test_a_simulation_shares_a_variable_only_if_it_is_asked_to(name, results):
+    def collect(variables=None):
+        final = vicinal.Simulation(PATH, build_roster_agents()[name], variables=variables).run()
+        return sorted(final.results.values())
 
-
-def test_a_run_shares_a_roster_only_if_its_conditions_get_no_trial(tmp_path):
-    holders = []
-
-    async def agent(node):
-        (tmp_path / str(node.id)).touch(exist_ok=node.rules["again"])
-        holders.append(node.id)
-        node.state["company"] = len(holders) - 1
-        return len(holders)
-
-    options = {"virtual": True, "out": False}
-    assert set(vicinal.run(PATH, agent, rules={"again": False}, **options).values.values()) == {1}
-    with pytest.raises(vicinal.Failure, match="all agents shared holders"):
-        vicinal.run(PATH, agent, rules={"again": True}, always=[nobody_has_company], **options)
-
-
-def test_a_repetition_leaves_no_trace(capsys, caplog):
-    def build_agent(memo):
-        async def agent(node):
-            node.broadcast(memo.setdefault(2, 4))
-            print("started", file=sys.stderr)
-            logging.getLogger("agent").warning("started")
-            random.random(), np.random.random()
-            shlex.quote("started")
-            await awaited()
-
-        return agent
-
-    def observe(**options):
-        random.seed(1), np.random.seed(1)
-        with mock.patch("shlex.quote", autospec=True) as patched:
-            simulate(build_agent({}), **options)
-        calls = patched.call_count, awaited.await_count
-        awaited.reset_mock()
-        return calls, capsys.readouterr().err, random.random(), np.random.random()
-
-    awaited = mock.AsyncMock()
-    assert observe() == observe(variables={"memo": "own"})
-    assert caplog.messages == ["started"] * 6
-
-
-def test_a_repetition_does_not_use_up_the_answers_of_a_mock():
-    def build_agent(memo, ask):
-        async def agent(node):
-            node.broadcast(memo.setdefault(2, 4) + ask())
-
-        return agent
-
-    ask = mock.Mock(side_effect=range(9))
-    simulate(build_agent({}, ask))
-    assert ask() == 3
-
-
-def test_agents_that_call_a_mock_get_their_trial():
-    def build_agent(terms, spy):
-        async def agent(node):
-            spy()
-            node.state["company"] = len(terms)
-            terms.append(1)
-
-        return agent
-
-    spy = mock.Mock()
-    failure = catch_failure(simulate, build_agent([], spy), nobody_has_company)
-    assert failure.check == "nobody_has_company"
-    assert spy.call_count == 3
+    shared, own = ask(collect)
+    assert (collect(shared), collect(own)) == (results, [1, 1, 1])

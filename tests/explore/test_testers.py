@@ -111,7 +111,9 @@ def test_a_wrong_list_of_spared_agents_is_refused(spare, text):
 def test_a_failure_in_an_installed_package_names_its_line_too(tmp_path, function, error, line):
     file = tmp_path / "site-packages" / "some_library.py"
     file.parent.mkdir()
-    file.write_text("import time\ndef fail():\n    return {}['x']\ndef now():\n    return time.time()\n")
+    file.write_text(
+        "import time\ndef fail():\n    return {}['x']\ndef now():\n    return time.thread_time()\n"
+    )
     spec = importlib.util.spec_from_file_location("some_library", file)
     library = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(library)

@@ -30,9 +30,10 @@ _LETTERS = {
     **dict.fromkeys(("CALL", "CALL_KW", "CALL_FUNCTION_EX"), "("),
     **dict.fromkeys(("STORE_SUBSCR", "STORE_SLICE", "STORE_ATTR"), "S"),
     **dict.fromkeys(("STORE_GLOBAL", "STORE_DEREF"), "="),
-    **dict.fromkeys(("POP_TOP", "RETURN_VALUE"), ";"),
     **dict.fromkeys(("GET_ITER", "TO_BOOL", "UNPACK_SEQUENCE"), "I"),
     **dict.fromkeys(("POP_JUMP_IF_NONE", "POP_JUMP_IF_NOT_NONE"), "N"),
+    "POP_TOP": ";",
+    "RETURN_VALUE": "R",  # of a lambda
     "BINARY_SLICE": "G",
     "DELETE_SUBSCR": "D",
 }  # and "G" gets an item, "A" is an operator such as `+=`, and ".name " gets an attribute
@@ -41,9 +42,11 @@ _STORING_METHODS = {f".{name} " for name in (*ADDING_METHODS, "setdefault")}
 # "H" is a call of one of those that hands over the value of a variable, which its owner may still read.
 _STEP = r"G|\.setdefault [(H]|\.\w+ "
 _PATH = rf"(?:{_STEP})*?"
-_ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|remove|pop|setdefault|set) [(H]"
-_NOTE = re.compile(rf"({_PATH})({_ADDS};|\.(?:append|appendleft|extend) |A[S=]|S)")
-_WRITE = re.compile(rf"{_PATH}(?:{_ADDS}|\.(?:pop\w*|insert|sort|reverse|fill) \(|A[S=]|S|D)")
+# A call that can return an entry, or raise because of one, is a read. These do neither.
+_ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|set) [(H]"
+_READS_AND_WRITES = r"\.(?:pop\w*|remove|setdefault|insert|sort|reverse|fill) [(H]"
+_NOTE = re.compile(rf"({_PATH})({_ADDS}[;R]|\.setdefault [(H];|\.(?:append|appendleft|extend) |A[S=]|S)")
+_WRITE = re.compile(rf"{_PATH}(?:{_ADDS}|{_READS_AND_WRITES}|A[S=]|S|D)")
 _LOOK = re.compile(r"G(?!AS)|I|N|\.(?:get|items|keys|values|index|count|copy) \(")
 _SUM = re.compile(r"(?:G|\.get \()?\?+")
 _LOOKING_FUNCTIONS = {"len", "sum", "min", "max", "sorted", "list", "tuple", "set", "dict", "enumerate"}
@@ -122,7 +125,7 @@ def only_add(uses: Sequence[Use]) -> bool:
             changed.add(path)
         if ".setdefault H" in note[1]:
             return False
-        if action.endswith("H;") or (action == "S" and not use.stores_literal):
+        if action.endswith(("H;", "HR")) or (action == "S" and not use.stores_literal):
             stored_in.add(path)
     # After `box = mine` or `boxes[i] = mine`, what another agent adds would change a local variable.
     if changed and any(use.assigns and not use.stores_literal for use in uses):

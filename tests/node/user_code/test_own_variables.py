@@ -1,7 +1,9 @@
 """In every mode, each agent starts with its own copy of the user's variables, as they are at the start."""
 
+import ast
 import decimal
 import random
+import re
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
@@ -50,9 +52,20 @@ def _keep_global_generators():
     np.random.set_state(states[1])
 
 
-def run(function, **mode):
+def run(function, own=(), shared=(), **mode):
     overrides = {"notices.strict": True, "record.every": 0}
-    return vicinal.run(PATH, function, overrides=overrides, out=False, **(mode or {"hosts": 3}))
+    variables = dict.fromkeys(own, "own") | dict.fromkeys(shared, "shared") or None
+    return vicinal.run(
+        PATH, function, overrides=overrides, variables=variables, out=False, **(mode or {"hosts": 3})
+    )
+
+
+def run_with_own_copies(function, **mode):
+    """Run a function, and if vicinal asks about some variables, again with those declared."""
+    result = run(function, **mode)
+    if advice := re.search(r".*pass variables=(\{.*\})", "".join(result.notices)):
+        return run(function, own=ast.literal_eval(advice[1]), **mode)
+    return result
 
 
 def run_alone(module, agent):
@@ -82,6 +95,10 @@ def run_alone(module, agent):
         ("@functools.cache\ndef f(): return np.zeros(2)", "x = f(); x += i", "f()"),
         ("@functools.cache\ndef f(): return ME", "global ME; ME = i", "f()"),
         ("@functools.cache\ndef f(n): return n and f(n - 1) + 1", "pass", "f(350 + i)"),
+        ("X = [1, 2, 3]", "y = collections.defaultdict(lambda: X.pop(0))[0]", "y"),
+        ("X = {}", "y = (lambda: X.setdefault(0, i))()", "y"),
+        ("X = [0]", "X.remove(0)", "i"),
+        ("X = {0: 0}", "X.pop(0)", "i"),
         ("X = [0]", "y = X or []; y.append(i)", "len(X)"),
         ("X = {}", "y = X[0] = X.get(0, 0) + i", "y"),
         ("X = []\ndef f(a, b): a.append(1); return len(b)", "y = f([], X); f(X, [])", "y"),
@@ -108,11 +125,12 @@ def run_alone(module, agent):
         ("X = [np.random.default_rng(k) for k in range(4)]", "X[i].random()", "X[i].random()"),
     ],
 )
+@pytest.mark.vicinal_unchecked
 def test_each_agent_computes_what_it_would_with_a_module_of_its_own(write_module, top, write, read):
     modules = [write_module(top, write, read) for _ in range(4)]
     expected = {agent: run_alone(modules[agent], agent) for agent in range(3)}
     for _ in range(2):
-        result = run(modules[3].protocol, lockstep=True)
+        result = run_with_own_copies(modules[3].protocol, lockstep=True)
         assert (dict(result.values), result.passed, result.notices) == (expected, True, [])
     for module in modules:
         getattr(getattr(module, "X", None), "close", int)()
@@ -127,7 +145,7 @@ def test_agents_start_from_the_current_values_and_keep_their_changes(write_modul
     module.SEEN.append(0)
     module.f(7)
     with decimal.localcontext(prec=2):
-        result = run(module.protocol, **mode)
+        result = run(module.protocol, own=["SEEN", "f.memo"], **mode)
     assert dict(result.values) == {k: f"([0, {10 * k + 10}], 7, Decimal('0.33'))" for k in range(3)}
     assert (result.passed, result.notices, module.SEEN) == (True, [], [0])
 
@@ -142,7 +160,7 @@ def test_async_agents_have_their_own_variables(user_module, mode):
             await asyncio.sleep(0.05)
             return SEEN
     """)
-    assert dict(run(module.agent, duration=20, **mode).values) == {0: [0], 1: [1], 2: [2]}
+    assert dict(run(module.agent, own=["SEEN"], duration=20, **mode).values) == {0: [0], 1: [1], 2: [2]}
 
 
 @pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=PROCESSES)])
@@ -180,8 +198,9 @@ X = [Recorder() for _ in range(1200)]
         ("X = {}", "mine = X.setdefault(0, []); mine.append(i)", "X[0]"),
         ("X = {0: []}\ndef note(log, x): log.append(x)", "note(X[0], i)", "X[0]"),
         ("X = []", "if X is not None: X.append(i)", "X"),
-        ("X = []", "X.append(len(X) + 1)", "X"),
-        ("X, SEEN = [], {0}", "if len(SEEN) == i: X.append(i)\n    SEEN.add(i)", "X"),
+        ("X = {}", "X.setdefault(i, 0)", "list(X)"),
+        ("X = set()", "X.discard(i); X.add(i)", "sorted(X)"),
+        ("X = [0]", "if i == 1: X.clear()\n    (lambda: X.append(i))()", "X"),
         (RECORDERS, "X[-1].record(i)", "X[-1].show()"),
     ],
 )
@@ -191,13 +210,31 @@ def test_a_spy_stays_the_callers_under_another_name(write_module, top, write, re
     assert eval(read, vars(module)) == [1, 2, 3]
 
 
+@pytest.mark.vicinal_unchecked
+@pytest.mark.parametrize(
+    ("top", "write", "shared"),
+    [
+        ("X = []", "X.append(len(X) + 1)", ["X"]),
+        ("X, SEEN = [], {0}", "if len(SEEN) == i: X.append(i)\n    SEEN.add(i)", ["SEEN"]),
+    ],
+)
+def test_a_spy_that_agents_read_must_be_declared(write_module, top, write, shared):
+    module = write_module(top, write)
+    assert not run(module.protocol, lockstep=True).passed
+    module.X.clear()
+    assert run(module.protocol, shared=shared, lockstep=True).passed
+    assert module.X == [1, 2, 3]
+
+
 @pytest.mark.parametrize("mode", MODES[:2])
-def test_an_assert_sees_all_agents_of_its_own_run(write_module, mode, caplog):
+@pytest.mark.vicinal_unchecked
+def test_an_assert_sees_all_agents_once_its_variable_is_shared(write_module, mode):
+    protocol = write_module("X = set()", "X.add(i); others = X - {i}\n    assert not others").protocol
+    [notice] = run(protocol, **mode).notices
+    assert (notice.name, notice.case) == ("undeclared-variable", "fault")
+    assert run(protocol, own=["X"], **mode).passed
     with pytest.raises(vicinal.RunFailed, match="AssertionError"):
-        run(write_module("X = set()", "X.add(i); others = X - {i}\n    assert not others").protocol, **mode)
-    assert "they share one copy" in caplog.text
-    module = write_module("X = set()", "assert i not in X\n    X.add(i)")
-    assert all(run(module.protocol, **mode).passed for _ in range(2))
+        run(protocol, shared=["X"], **mode)
 
 
 @pytest.mark.parametrize("mode", [MODES[0], MODES[-1]])
@@ -225,14 +262,14 @@ def test_processes_get_a_large_value_that_the_program_has_changed(write_module):
 
 def test_a_spy_gets_each_agents_own_value(write_module):
     module = write_module("COUNT, X = 0, []", "global COUNT; COUNT += i; X.append(COUNT)")
-    assert (run(module.protocol, lockstep=True).passed, module.X) == (True, [1, 2, 3])
+    assert (run(module.protocol, own=["COUNT"], lockstep=True).passed, module.X) == (True, [1, 2, 3])
 
 
 def test_large_constants_are_neither_copied_nor_computed_again(write_module):
     top = "LOADS = []\nMEMO = {}\n"
     top += "@functools.cache\ndef load():\n  LOADS.append(1)\n  return [[k] for k in range(30_000)]"
     module = write_module(top, "MEMO[i] = len(MEMO)", "id(load())")
-    assert set(run(module.protocol, lockstep=True).values.values()) == {str(id(module.load()))}
+    assert set(run(module.protocol, own=["MEMO"], lockstep=True).values.values()) == {str(id(module.load()))}
     assert module.LOADS == [1]
 
 
@@ -283,7 +320,7 @@ def make():
 def test_a_closure_shares_its_globals_with_the_other_functions_of_its_module(user_module, mode):
     module = user_module(CLOSURE)
     module.STEP = 5
-    result = run(module.make(), **mode)
+    result = run(module.make(), own=["X", "TABLE"], **mode)
     assert (result.passed, set(result.values.values())) == (True, {"(10, 10, 1)"})
     assert (module.X, module.TABLE) == (0, {})
 
@@ -316,7 +353,7 @@ def test_a_view_follows_its_base_in_processes_and_fails_the_run_in_one(cut):
 def test_runs_in_several_threads_keep_their_variables_apart(write_module):
     module = write_module("X = []", "X.append(i); __import__('time').sleep(0.002)", "X")
     with ThreadPoolExecutor(3) as pool:
-        results = list(pool.map(lambda _: run(module.protocol, lockstep=True), range(3)))
+        results = list(pool.map(lambda _: run(module.protocol, own=["X"], lockstep=True), range(3)))
     assert [dict(result.values) for result in results] == [{0: "[1]", 1: "[2]", 2: "[3]"}] * 3
     assert module.X == []
 
@@ -365,10 +402,11 @@ ITEMS = "class Item:\n  def __init__(self, k): self.k = k\nITEMS = [Item(k) for 
         ("import tempfile\nX = tempfile.NamedTemporaryFile()", "X.write(b'x') == 1"),
     ],
 )
+@pytest.mark.vicinal_unchecked
 def test_a_value_that_agents_only_read_is_not_damaged_by_its_copy(write_module, top, read):
     module = write_module(top, "", read)
     for _ in range(2):
-        result = run(module.protocol, lockstep=True)
+        result = run_with_own_copies(module.protocol, lockstep=True)
         assert (set(result.values.values()), result.passed) == ({"True"}, True)
     getattr(getattr(module, "X", None), "close", int)()
 
@@ -389,8 +427,9 @@ def test_no_process_or_project_gets_the_inputs_that_no_agent_reads(user_module, 
     private = {k: 70.25 + k for k in range(3)}
     data.private = list(private.values())
     run(module.protocol, private=private, lockstep=True)
+    assert len(module.LOG) == 3
     result = run(module.protocol, private=private, hosts=3)
-    assert (result.values[0], result.passed, len(module.LOG)) == ("([70.25], None)", True, 3)
+    assert (result.values[0], result.passed) == ("([70.25], None)", True)
     vicinal.compose(PATH, module.protocol, private=private, out=tmp_path / "project")
     assert not any("71.25" in file.read_text() for file in (tmp_path / "project").glob("*.py"))
 
@@ -405,7 +444,12 @@ def test_a_utility_has_a_memo_for_each_agent(user_module, deviates):
             return MEMO.setdefault((x, w), w * math.sqrt(x))
         UTILITIES = {k: functools.partial(root, w=k + 1) for k in range(3)}
     """)
-    market = {"agent": "private-goods", "utilities": module.UTILITIES, "capacities": [14]}
+    market = {
+        "agent": "private-goods",
+        "utilities": module.UTILITIES,
+        "capacities": [14],
+        "variables": {"MEMO": "own"},
+    }
     if deviates:
         setup = ExperimentSetup.of(scenario_from_arguments(PATH, **market))
         report = measure_deviation_gains(setup, DeviateOptions(("0",), "scale", (1.5,)))

@@ -15,6 +15,7 @@ from vicinal._base.spelling import format_count, format_name_list, inherit_spell
 from vicinal._caller.request.keywords import AgentArgument, ProblemKeywords, Warn
 from vicinal._caller.request.notices import skip_ignored
 from vicinal._caller.request.ways import explain_keyword
+from vicinal._caller.scenario_variables import list_process_notices, refuse_faults, require_known_variables
 from vicinal._deploy.compose.build_context import describe_copies
 from vicinal._deploy.compose.held_secrets import (
     describe_secrets,
@@ -161,6 +162,8 @@ def write_hand_out(
     """
     if (out / "meta.json").exists() or (out.exists() and not out.is_dir()):
         raise UserError(f"{out}: is a file or a run's folder; choose another {spell_option('out')}")
+    require_known_variables([loaded])
+    refuse_faults(loaded, list_process_notices(loaded))
     code = _collect_code(loaded, _prepare_sections(loaded, stated, out), out, arguments)
     notices = code.notices
     secrets = code.secrets

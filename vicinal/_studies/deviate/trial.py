@@ -15,7 +15,7 @@ import numpy as np
 from vicinal._base.notice import case_of
 from vicinal._base.spelling import format_count
 from vicinal._caller.request.notices import is_ignored
-from vicinal._caller.scenario_code import separate_variables
+from vicinal._caller.scenario_variables import separate_variables
 from vicinal._caller.threads.blocking import run_blocking
 from vicinal._results.judge.result_defaults import fill_report_defaults, require_outcome_fields
 from vicinal.broker import codec

@@ -16,6 +16,7 @@ from vicinal._base.notice import Notice, name_of, reword
 from vicinal._base.spelling import spell_option
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.notices import WARN_AT_ONCE, log_notice
+from vicinal._caller.scenario_variables import renew_variables
 from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
 from vicinal._functions.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES, collect_convergence_notices
@@ -91,6 +92,7 @@ class SweepPlan:
         ignored_notices: the names in ``notices.ignore``, which the scenarios of the runs lack.
         to_tolerance: whether to record the runs of consensus for ``rounds_to_tolerance``, which takes time.
         metrics: as in ``InlineScenario``, for the run at hand.
+        renewed_variables: the labels of the variables of which each run gets one new copy for all its agents.
     """
 
     source: SweepSource
@@ -105,6 +107,7 @@ class SweepPlan:
     ignored_notices: tuple[str, ...] = ()
     to_tolerance: bool = False
     metrics: str | None = None
+    renewed_variables: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -166,7 +169,10 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             if not loaded._runs_function:
                 row |= dict.fromkeys((*MECHANISM_METRICS, *loaded.family.measures))
             notices += list_input_notices(loaded)
-            result = _enter_metrics(row, loaded, plan, lambda: stopped() or is_interrupted(), notices.append)
+            with renew_variables(loaded, plan.renewed_variables):
+                result = _enter_metrics(
+                    row, loaded, plan, lambda: stopped() or is_interrupted(), notices.append
+                )
             _enter_verdict(row, loaded, result)
         # The verdict names what the run has not checked.
         gaps = [notice for notice in result.notices if name_of(notice) == "not-checked"]

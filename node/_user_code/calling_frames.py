@@ -1,0 +1,62 @@
+"""The user's code that is under way as a call of vicinal begins, and will go on after it."""
+
+import asyncio
+import sys
+import traceback
+from contextvars import ContextVar
+from dataclasses import dataclass
+from types import CoroutineType, FrameType
+from typing import TYPE_CHECKING, Any
+
+from vicinal._base.context_blocks import set_in_block
+from vicinal._base.paused_fixtures import PAUSED_FIXTURES
+from vicinal.node._user_code.source_files import is_user_file
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
+
+@dataclass(frozen=True)
+class Callers:
+    """The user's code around a call.
+
+    Attributes:
+        frames: the functions that are under way in any thread or task, and the fixtures that have yielded.
+        functions: those that the call itself runs outside the agents, such as metrics.
+    """
+
+    frames: list[FrameType]
+    functions: tuple[object, ...] = ()
+
+
+_CALLERS: ContextVar[Callers | None] = ContextVar("callers", default=None)
+
+
+def note_callers(*functions: object) -> AbstractContextManager[None]:
+    """Return the context of a call that is given these functions, and may run agents in another thread."""
+    return set_in_block(_CALLERS, Callers(_list_frames(), tuple(filter(callable, functions))))
+
+
+def find_callers() -> Callers:
+    """Return the callers that the current call has noted, or else the present ones."""
+    return _CALLERS.get() or Callers(_list_frames())
+
+
+def _list_frames() -> list[FrameType]:
+    frames = [  # this function's own frame would make a cycle
+        frame
+        for top in sys._current_frames().values()
+        for frame, _ in traceback.walk_stack(top)
+        if is_user_file(frame.f_code.co_filename)
+    ]
+    frames += [fixture.gi_frame for fixture in list(PAUSED_FIXTURES) if fixture.gi_frame is not None]
+    try:
+        tasks = asyncio.all_tasks()
+    except RuntimeError:  # no loop runs
+        tasks = set()
+    for task in tasks:
+        coroutine: Any = task.get_coro()
+        while type(coroutine) is CoroutineType and coroutine.cr_frame is not None:
+            frames.append(coroutine.cr_frame)
+            coroutine = coroutine.cr_await
+    return [frame for frame in frames if is_user_file(frame.f_code.co_filename)]

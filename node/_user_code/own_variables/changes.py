@@ -1,0 +1,84 @@
+"""Find the changes to an agent's copies that its code does not show, as by ``heapq.heappush``."""
+
+import functools
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.digests import digest_value
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.own_variables.copies import Copies
+    from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
+    from vicinal.node._user_code.own_variables.places import Place
+
+_FIRST_STEPS = 64  # of all agents together, after each of which copies are compared; a plain choice
+
+
+class CopyComparison:
+    """Compares agents' copies with the values from which they were made.
+
+    Args:
+        originals: the source of the copies of each variable.
+        pickle: returns such a source for any value.
+        is_users: whether a class is the user's.
+    Attributes:
+        places: the variables to compare.
+        differing: the labels of those of which a copy has differed.
+    """
+
+    def __init__(
+        self,
+        originals: Mapping[Place, Copies],
+        pickle: Callable[[object], Copies],
+        is_users: Callable[[type], bool],
+    ) -> None:
+        self.places: Iterable[Place] = ()
+        self.differing: set[str] = set()
+        self._originals = originals
+        self._pickle = pickle
+        self._is_users = is_users
+        self._steps = 0
+
+    def watch_first_steps(self, variables: OwnVariables, slots: Mapping[Place, Slot]) -> None:
+        """Compare an agent's copies after its first steps, to find a change that it undoes later."""
+        if self.places and self._steps < _FIRST_STEPS:
+            variables.after_step = functools.partial(self._compare_after_step, slots)
+
+    def _compare_after_step(self, slots: Mapping[Place, Slot], variables: OwnVariables) -> None:
+        self._steps += 1
+        if self._steps >= _FIRST_STEPS:
+            variables.after_step = None
+        self.compare(slots)
+
+    def compare(self, slots: Mapping[Place, Slot]) -> None:
+        """Add to ``differing`` what one agent has changed."""
+        for place in self.places:
+            if place.label not in self.differing and not self._is_unchanged(place, slots[place].value):
+                self.differing.add(place.label)
+
+    def _is_unchanged(self, place: Place, value: object) -> bool:
+        original = self._originals[place]
+        try:
+            now = self._pickle(value)
+        except Exception:  # the agent has put something into it that has no pickle
+            return False
+        if now.data == original.data and now.checksums == original.checksums:
+            return True
+        fresh = original.make()  # a copy may pickle differently from its original
+        first = self._pickle(fresh)
+        if now.checksums != first.checksums:
+            return False
+        return now.data == first.data or _are_alike(fresh, value, self._is_users)
+
+
+def _are_alike(first: object, second: object, is_users: Callable[[type], bool]) -> bool:
+    """Compare two values without what merely reading adds, as to a ``defaultdict`` or to a frame."""
+    if len({digest_value(x, is_users, opens_libraries=False) for x in (first, second)}) > 1:
+        return False
+    pairs: Any = zip(list_parts(first, is_users), list_parts(second, is_users), strict=False)
+    return all(
+        x.equals(y) if hasattr(type(x), "equals") else digest_value(x, is_users) == digest_value(y, is_users)
+        for x, y in pairs
+        if type(x).__module__ not in ("builtins", "collections") and not is_users(type(x))
+    )

@@ -1,0 +1,177 @@
+"""Find the variables of the agents that the user's other code mentions, as far as it can still run."""
+
+import dis
+import functools
+import inspect
+import os
+import sys
+from collections.abc import Iterable, Mapping
+from types import CodeType, FrameType, FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._user_code.instance_dict import read_instance_dict
+from vicinal.node._user_code.nested_code import list_nested_code
+from vicinal.node._user_code.own_variables.copies import is_constant
+from vicinal.node._user_code.own_variables.memos import name_memo
+from vicinal.node._user_code.own_variables.uses import Use, list_uses
+from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.variables import list_wrapped, read_cell
+from vicinal.node._user_code.source_files import is_user_file
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.own_variables.variables import Variables
+
+_SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+
+class Readers:
+    """What some code mentions, and the code that this leads to. The agents themselves are not followed.
+
+    Args:
+        with_writes: whether to count code that only assigns or adds to a variable.
+    """
+
+    def __init__(self, variables: Variables, *, with_writes: bool = False) -> None:
+        self._is_users = variables.code.is_users_class
+        self._places = variables.places
+        self._with_writes = with_writes
+        entry_points = variables.entry_points
+        functions = (*variables.code.functions, *(x for x in entry_points if type(x) is FunctionType))
+        self._agents = {
+            code
+            for function in functions
+            if function.__code__.co_flags & _SUSPENDS or function in entry_points
+            for code in list_nested_code(function.__code__)
+        }
+        self._followed: dict[int, object] = {id(x): x for x in entry_points if callable(x)}
+        self._keys: set[object] = set()
+        self._values: set[int] = set()  # the addresses of what can change
+        self._whole: set[int] = set()  # those of the attribute tables of objects that are handed on
+        self._holders: dict[int, Mapping[str, Any]] = {}  # the attributes of objects, classes and modules
+        self._attributes: set[str] = set()
+
+    def add_functions(self, functions: Iterable[object]) -> Readers:
+        """Add code that a call has been given, such as its conditions."""
+        for function in functions:
+            self._add_value(getattr(function, "__wrapped__", function), is_whole=True)
+        return self
+
+    def add_callers(self, frames: Iterable[FrameType]) -> Readers:
+        """Add the rest of the functions that are under way. Any test of its file may follow a fixture."""
+        frames = list(frames)
+        in_script = any(frame.f_code.co_name == "<module>" for frame in frames)
+        if "PYTEST_CURRENT_TEST" in os.environ or not in_script:
+            is_test = any(frame.f_code.co_name.startswith("test") for frame in frames)
+            for namespace in {id(frame.f_globals): frame.f_globals for frame in frames}.values():
+                self._add_tests(namespace, ("teardown",) if is_test else ("teardown", "test"))
+        for frame in frames:
+            if frame.f_code not in self._agents:
+                own = {} if frame.f_locals is frame.f_globals else dict(frame.f_locals)
+                self._add_uses(_list_later_uses(frame.f_code, frame.f_lasti), frame.f_globals, own)
+                if self._with_writes:  # a frame does not show its cells
+                    names = {use.name for use in _list_later_uses(frame.f_code, frame.f_lasti)}
+                    self._keys.update(x.key for x in self._select_cells(frame, names))
+        return self
+
+    def _select_cells(self, frame: FrameType, names: set[str]) -> list[Place]:
+        names = names & {*frame.f_code.co_cellvars, *frame.f_code.co_freevars}
+        return [place for place in self._places.values() if place.key[1] == "" and place.label in names]
+
+    def _add_tests(self, namespace: dict[str, Any], prefixes: tuple[str, ...]) -> None:
+        classes = [x for x in namespace.values() if isinstance(x, type) and self._is_users(x)]
+        for name, value in [pair for table in (namespace, *map(vars, classes)) for pair in table.items()]:
+            if name.lower().startswith(prefixes) and type(value) is FunctionType:
+                uses = (x for x in list_uses(value.__code__) if x.scope != "local" and x.scope != "cell")
+                self._add_uses(uses, value.__globals__, {})
+
+    def _add_uses(self, uses: Iterable[Use], namespace: dict[str, Any], own: Mapping[str, object]) -> None:
+        for use in uses:
+            if use.site and (use.site[0] in self._agents or use.name == name_memo(use.site[0])):
+                continue
+            if use.adds and not self._with_writes:
+                continue
+            if use.scope == "attribute":
+                self._attributes.add(use.name)
+                self._add_value(sys.modules.get(use.owner), is_whole=False)  # as in `from module import x`
+                continue
+            table = namespace if use.scope == "global" else own
+            if use.scope == "global":
+                self._keys.add((id(namespace), use.name))
+                self._whole.update([id(namespace)] if use.name in ("globals", "eval") else ())
+            if use.name in table:
+                value = table[use.name]
+                cells = (x for x in self._places.values() if x.key[1] == "" and x.label == use.name)
+                self._keys.update(x.key for x in cells if use.scope == "cell" and x.read() is value)
+                self._add_value(value, is_whole="." not in use.tail or "__dict__" in use.tail)
+
+    def _add_value(self, value: object, *, is_whole: bool) -> None:
+        if callable(value) and id(value) in self._followed:
+            return
+        for part in list_parts(value, self._is_users if is_whole else lambda cls: False):
+            if (wrapped := list_wrapped(part)) is not None:
+                if id(part) not in self._followed:
+                    self._followed[id(part)] = part
+                    self._add_function(part, wrapped)
+                continue
+            if not is_constant(part, ()) or type(part).__module__ == "unittest.mock":
+                self._values.add(id(part))
+            kind = part if isinstance(part, type) else type(part)
+            if type(part) is ModuleType and is_user_file(vars(part).get("__file__") or "<>"):
+                self._holders[id(vars(part))] = vars(part)
+                self._whole.update([id(vars(part))] if is_whole else ())
+            elif self._is_users(kind):
+                self._holders |= {id(base): vars(base) for base in kind.__mro__ if self._is_users(base)}
+                if part is not kind and (table := read_instance_dict(part)) is not None:
+                    self._holders[id(table)] = table
+                    self._whole.update([id(table)] if is_whole else ())
+
+    def _add_function(self, function: Any, wrapped: list[object]) -> None:
+        for inner in wrapped:
+            self._add_value(inner, is_whole=False)
+        if type(function) is FunctionType and is_user_file(function.__code__.co_filename):
+            code = function.__code__
+            own = dict(zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True))
+            own |= zip(code.co_varnames[: code.co_argcount][::-1], (function.__defaults__ or ())[::-1])  # noqa: B905
+            self._add_uses(list_uses(code), function.__globals__, own | (function.__kwdefaults__ or {}))
+
+    def select(self, places: Iterable[Place]) -> set[Place]:
+        """Return those of the variables that the code can see."""
+        done = set[tuple[int, str]]()
+        while (
+            new := {(k, x) for k, table in self._holders.items() for x in self._attributes & {*table}} - done
+        ):
+            done |= new
+            for holder, name in new:
+                value = self._holders[holder][name]
+                self._add_value(value, is_whole=not self._is_users(type(value)))
+        return {
+            place
+            for place in places
+            if place.key in self._keys
+            or place.key[0] in self._whole
+            or (place.key[0] in self._holders and place.key[1] in self._attributes)
+            or not self._values.isdisjoint(map(id, list_parts(place.read(), self._is_users)))
+        }
+
+
+@functools.lru_cache(maxsize=256)
+def _list_later_uses(code: CodeType, offset: int) -> list[Use]:
+    """Return the mentions after an instruction, and those in the loops and ``with`` statements around it."""
+    instructions = list(dis.get_instructions(code))
+    jumps = (x for x in instructions if x.opname == "JUMP_BACKWARD" and x.offset > offset)
+    start = min([offset, *(jump.argval for jump in jumps)])
+    later = [x for x in instructions if x.offset >= start]
+    positions = {(x.positions.lineno, x.positions.col_offset) for x in later if x.positions}
+    inner = {y for x in later if type(x.argval) is CodeType for y in list_nested_code(x.argval)}
+    uses = list_uses(code)
+    found = [
+        use
+        for use in uses
+        if use.site is None or (use.site[1] in positions if use.site[0] is code else use.site[0] in inner)
+    ]
+    # As a block ends, its manager may look at its arguments, and at what it has given to `as`.
+    exits = {x.line_number for x in later if x.opname == "CALL"}
+    entered = {x.line_number for x in instructions if x.opname == "LOAD_SPECIAL" and x.offset < start}
+    on_lines = (x for x in uses if x.site and x.site[0] is code and x.site[1][0] in entered & exits)
+    return found + [use._replace(tail="?") if use.assigns else use for use in on_lines]
