@@ -3,13 +3,16 @@
 import dataclasses
 import io
 import json
+import math
 import re
 
 import pytest
 from rich.console import Console
 
+import vicinal
 from vicinal import run
 from vicinal._show.result_table import print_result
+from vicinal.mechanisms.network._evaluation import iteration_metrics, optimum
 
 
 def played(tmp_path, name, *overrides, **options):
@@ -70,13 +73,39 @@ def test_strategic_play_of_other_mechanisms_fails_guarantee_but_keeps_capacity(t
 
 
 def test_regrets_of_a_long_run_are_those_of_every_kth_step(tmp_path, monkeypatch):
-    monkeypatch.setattr("vicinal.mechanisms.network._evaluation.iteration_metrics.MAX_REGRET_SEARCHES", 20)
+    monkeypatch.setattr(iteration_metrics, "MAX_REGRET_SEARCHES", 30)
+    monkeypatch.setattr(iteration_metrics, "SAMPLED_REGRET_SEARCHES", 20)
     endless = ("mechanism.moves=1", "stopping.tolerance=1e-9", "stopping.max_rounds=50")
     result = played(tmp_path, "network-corn-5", *endless, virtual=True)
     last = max(result.errors)
     stride = -(-(last + 1) * 5 // 20)
     assert stride > 1
     assert list(result.regrets) == sorted({*range(0, last + 1, stride), last})
+
+
+def test_a_small_run_keeps_the_regret_of_each_step(tmp_path, monkeypatch):
+    monkeypatch.setattr(iteration_metrics, "SAMPLED_REGRET_SEARCHES", 5)
+    result = played(tmp_path, "network-corn-5", virtual=True)
+    assert list(result.regrets) == list(result.errors) != [0]
+
+
+def test_a_run_solves_its_welfare_program_once_and_another_problem_anew(tmp_path, monkeypatch):
+    solved = []
+    solve = optimum.solve_welfare_program
+    monkeypatch.setattr(optimum, "solve_welfare_program", lambda *x: solved.append(x) or solve(*x))
+    table = vicinal.sweep(
+        [("a", "b")],
+        "unicast",
+        grid={"environment.links": [{"x": {"capacity": c, "agents": ["a", "b"]}} for c in (2.0, 4.0)]},
+        utilities={i: {"family": "log", "w": 1.0, "s": 1.0} for i in "ab"},
+        lockstep=True,
+        library="pyarrow",
+    )
+    assert table["kept"].to_pylist() == [True, True]
+    assert table["welfare"].to_pylist() == pytest.approx([2 * math.log(2), 2 * math.log(3)])
+    solved.clear()
+    assert played(tmp_path, "network-corn-5", virtual=True).passed
+    assert len(solved) == 1
 
 
 def test_truncated_run_fails_its_guarantee(tmp_path):

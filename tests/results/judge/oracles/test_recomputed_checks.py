@@ -162,8 +162,8 @@ def test_flows(balance, sign):
 
 
 def test_cvxpy_finds_a_poor_optimum_of_the_judge_of_flows(monkeypatch):
-    run, solve = play_flows(), network_judge.solve_optimum
-    monkeypatch.setattr(network_judge, "solve_optimum", lambda x: replace(solve(x), welfare=1.0))
+    run, solve = play_flows(), network_judge.find_game_optimum
+    monkeypatch.setattr(network_judge, "find_game_optimum", lambda *x: replace(solve(*x), welfare=1.0))
     assert run.verify()["central-solver"].verdict == "fail"
 
 
