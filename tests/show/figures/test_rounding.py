@@ -39,6 +39,12 @@ def test_rounding_lies_on_the_level_of_zero(group, tolerance, name, on_level):
     assert read_curves(axes)[0][1] == pytest.approx([2.0, 1e-3, 3e-12, 1e-16, 1e-15], rel=1e-9, abs=0)
 
 
+def test_an_axis_down_to_the_least_floats_has_no_tick_at_zero():
+    axes = draw("convergence", build(1e-300))
+    axes.set_ylim(1e-300, 10)
+    assert min(axes.get_yticks()) > 0
+
+
 @pytest.mark.parametrize("group", [list, lambda runs: in_band(*runs)])
 def test_the_strictest_tolerance_of_a_panel_decides(group):
     axes = draw("convergence", *group([build(1e-6), build(1e-13)]))

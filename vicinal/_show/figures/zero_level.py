@@ -79,7 +79,8 @@ class _TicksWithZero(LogLocator):
         bottom, top = np.sort(self._axes.yaxis.get_transform().transform(np.array(self._axes.get_ylim())))
         inches = self._axes.bbox.height / self._axes.figure.dpi
         gap = 10 ** max(0.5, 1.3 * measure_height(_ZERO_LABEL) / inches * (top - bottom))
-        ticks = [tick for tick in super().__call__() if not floor / gap <= tick <= level * gap]
+        powers = [tick for tick in super().__call__() if tick > 0]  # one below float64's range has become 0
+        ticks = [tick for tick in powers if not floor / gap <= tick <= level * gap]
         if not any(bottom <= np.log10(tick) <= top for tick in ticks):
             ticks = [10 * level]
         return sorted([level, *ticks])
