@@ -84,15 +84,18 @@ def _label_layers(game: Game, result: Result, members: list[str]) -> dict[str, s
     each, group them by kind of device. If all devices are of one kind, give the largest users a layer each
     and merge the rest.
     """
+    labels = result.outcome_table.labels if result.outcome_table else {}
+    names = {i: labels.get(i, i) for i in members}
     if len(members) <= _MAX_SERIES:
-        return {i: i for i in members}
+        return names
     kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
     if len(set(kinds.values())) > 1 or "household" in kinds.values():
         return kinds
     hours = list_hours(typed_inputs(game.private)[members[0]])
     ranked = sorted(members, key=lambda i: -np.abs(result.allocation[i]) @ hours)
     rest = ranked[_MAX_SERIES - 1 :]
-    return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, format_count(len(rest), "other"))
+    largest = {i: names[i] for i in ranked[: _MAX_SERIES - 1]}
+    return largest | dict.fromkeys(rest, format_count(len(rest), "other"))
 
 
 def _chart_power_use(game: Game, result: Result, limit: str) -> PeriodChart:
