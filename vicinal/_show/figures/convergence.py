@@ -482,7 +482,7 @@ def find_curve_tolerance(result: Result) -> float | None:
     The errors of a market are amounts, but its tolerance is relative to ``amount_scale``.
     """
     tolerance: float | None = result.numbers.get("tolerance")
-    if tolerance and is_bundled(result.family, "mechanisms"):
+    if tolerance and result.family._extends_bundled:
         return float(tolerance * result.numbers.get("amount_scale", 1.0))
     return tolerance
 

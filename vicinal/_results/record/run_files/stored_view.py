@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal._results.judge.result import Result
+    from vicinal.interface._run_data.chart import PeriodChart
     from vicinal.interface._run_data.record import Record
     from vicinal.interface.game import Game
 
@@ -184,6 +185,10 @@ class StoredMechanism(Mechanism):
     def __getattr__(self, name: str) -> object:
         return getattr(object.__getattribute__(self, "_base"), name)
 
+    @property
+    def _extends_bundled(self) -> bool:
+        return self._base._extends_bundled
+
     def _list_judge_docstrings(self) -> list[str]:
         return self._judge_docstrings or self._base._list_judge_docstrings()
 
@@ -192,6 +197,9 @@ class StoredMechanism(Mechanism):
 
     def quantities(self, found: Result) -> Iterable[Quantity]:
         return self._base.quantities(found) if self._checks is None else self._quantities
+
+    def list_period_charts(self, game: Game, found: Result) -> list[PeriodChart]:
+        return self._base.list_period_charts(game, found)
 
     def target(self, game: Game) -> Quantity | None:
         return self._target
