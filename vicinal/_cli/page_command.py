@@ -65,7 +65,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--list", action="store_true", help="list all runs in the folder instead of showing the newest"
     )
     parser.add_argument(
-        "--save", type=Path, metavar="FILE", help="save the page of a finished run as an HTML file"
+        "--save",
+        type=Path,
+        metavar="FILE",
+        help="save the page of a finished run as an HTML file; only a file that ends in .html is replaced",
     )
     parser.add_argument(
         "--live", metavar="SCENARIO|RUN", help="start this scenario and follow it, or follow this run"

@@ -43,11 +43,16 @@ class AbsentAgents:
         return ~np.array(rows, np.bool_)
 
 
-def find_absent_agents(loaded: LoadedScenario, directory: Path | None) -> AbsentAgents | None:
-    """Return a run's absences, or None without churn. With a world, they are known only once it has ended."""
+def read_churn(loaded: LoadedScenario) -> Churn | None:
+    """Return a scenario's churn, or None if nobody ever leaves."""
     if loaded.spec.mechanism.name != "protocol":
         return None
-    churn = find_churn(loaded.rules.get("links"), loaded.spec.seed)
+    return find_churn(loaded.rules.get("links"), loaded.spec.seed)
+
+
+def find_absent_agents(loaded: LoadedScenario, directory: Path | None) -> AbsentAgents | None:
+    """Return a run's absences, or None without churn. With a world, they are known only once it has ended."""
+    churn = read_churn(loaded)
     if churn is None:
         return None
     if not loaded._worlds:

@@ -139,6 +139,22 @@ def test_a_page_replaces_no_file_of_any_run(name, recorded, capsys):
     assert vicinal.open_run(other).passed
 
 
+@pytest.mark.parametrize("name", ["street.toml", "notes", "link.html"])
+def test_a_page_replaces_no_other_kind_of_file(name, recorded, capsys):
+    Path("link.html").symlink_to("street.toml")
+    Path(name).write_text("seed = 1")
+    assert main(["page", str(recorded), "--save", name]) == 2
+    assert f"{name}: exists, and a page must not replace it" in capsys.readouterr().err
+    assert Path(name).read_text("utf-8") == "seed = 1"
+
+
+@pytest.mark.parametrize(("name", "content"), [("empty.tmp", ""), ("street.HTML", "earlier")])
+def test_a_page_may_replace_an_empty_file_or_a_page(name, content, recorded):
+    Path(name).write_text(content)
+    assert main(["page", str(recorded), "--save", name]) == 0
+    assert "<html" in Path(name).read_text("utf-8")
+
+
 def test_a_page_may_replace_a_page_in_a_run(recorded):
     run_dir = shutil.copytree(recorded, Path("run"))
     (run_dir / "page.html").write_text("earlier")

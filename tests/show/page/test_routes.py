@@ -1,5 +1,8 @@
 """Test in Chromium that choosing a flow shows its way through the backbone."""
 
+import math
+
+import networkx as nx
 import pytest
 
 import vicinal
@@ -59,3 +62,88 @@ def test_no_name_hides_a_price_on_the_narrow_map_beside_the_details(eyes, tmp_pa
     names, prices = measure("#links .place text"), measure("#links .link text")
     assert (len(names), len(prices)) == (11, 13)
     assert [(name, price) for name in names for price in prices if overlap(name, price)] == []
+
+
+WEST = "Frankfurt am Main Rechenzentrum West"
+FLOWS = {"Σοφία": (WEST, "B"), "call": (WEST, "B"), "video": ("B", WEST), "mail": ("B", WEST)}
+# JavaScript that gives the places of each link's start, the tip and base of its arrow, and its price.
+READ_LINKS = """all => all.map((link) => {
+    const onScreen = (part, x, y) => new DOMPoint(x, y).matrixTransform(part.getScreenCTM());
+    const [line, arrow, price] = [".load", ".arrow", "text"].map((part) => link.querySelector(part));
+    const points = [[line, line.x1.baseVal.value, line.y1.baseVal.value], [arrow, 0, 0], [arrow, 7, 0]];
+    const [start, base, tip] = points.map((point) => onScreen(...point)).map(({ x, y }) => [x, y]);
+    const { x, y, width, height } = price.getBoundingClientRect();
+    const isChosen = link.classList.contains("route");
+    return { start, base, tip, isChosen, price: price.textContent, at: [x + width / 2, y + height / 2] };
+})"""
+
+
+def run_both_ways(utility=lambda x: 10 * math.log(1 + x), **options):
+    backbone = nx.DiGraph([(WEST, "B", {"capacity": 10}), ("B", WEST, {"capacity": 4})])
+    flows = {flow: {"from": source, "to": target} for flow, (source, target) in FLOWS.items()}
+    return vicinal.run(
+        {"topology": {"nodes": list(FLOWS), "edges": list(nx.complete_graph(FLOWS).edges)}},
+        "unicast",
+        utilities=dict.fromkeys(FLOWS, utility),
+        environment={"backbone": {"edges": backbone}, "flows": flows},
+        lockstep=True,
+        plot=False,
+        **options,
+    )
+
+
+def open_saved(eyes, result, file):
+    result.save_page(file)
+    eyes.open(file.as_uri())
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_each_direction_has_its_own_line_arrow_and_price(width, eyes, tmp_path):
+    page = eyes.page
+    page.set_viewport_size({"width": width, "height": 800})
+    open_saved(eyes, run_both_ways(), tmp_path / "run.html")
+    page.click(".table tbody td:text-is('Σοφία')")
+    eyes.until("document.querySelector('#links .link.route')")
+    page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
+    assert f"{WEST} to B" in page.inner_text("#details")
+    assert page.locator("#links tbody th").all_inner_texts() == [f"B → {WEST}", f"{WEST} → B"]
+    back, forth = page.eval_on_selector_all("#links .link", READ_LINKS)
+    # Two equal flows share each link, so the price is the slope 10 / (1 + x) at half its capacity.
+    assert [(x["price"], x["isChosen"]) for x in (forth, back)] == [("1.67", True), ("3.33", False)]
+    for link, other in ((forth, back), (back, forth)):
+        assert math.dist(link["start"], link["tip"]) > math.dist(link["start"], link["base"])
+        assert math.dist(link["at"], link["base"]) < math.dist(link["at"], other["base"])
+    west = page.locator("#links .place circle").last.bounding_box()
+    assert math.dist(forth["start"], (west["x"], west["y"])) < 20
+    assert math.dist(forth["at"], back["at"]) > 30
+    area = page.locator("#links svg").bounding_box()
+    for name in page.locator("#links .place text").all():
+        box = name.evaluate("(text) => text.getBoundingClientRect().toJSON()")
+        assert area["x"] - 1 <= box["left"] < box["right"] <= area["x"] + area["width"] + 1
+    assert eyes.complaints == []
+
+
+def test_utilities_as_functions_give_the_same_tabs_and_charts_as_families(eyes, tmp_path):
+    eyes.page.set_viewport_size({"width": 1280, "height": 800})
+    pages = []
+    for result in (run_both_ways(), run_both_ways({"family": "log", "w": 10})):
+        open_saved(eyes, result, tmp_path / "run.html")
+        eyes.page.click(".table tbody tr")
+        pages.append([eyes.page.inner_text(part) for part in ("#tabs", "#above-keys", "#links tbody")])
+        assert min(eyes.page.locator(chart).bounding_box()["height"] for chart in ("#above", "#below")) >= 160
+    assert pages[0] == pages[1]
+    assert "depth" not in pages[0][0]
+
+
+def test_a_finished_mechanism_opens_at_its_end_and_plays_from_its_start(eyes, tmp_path):
+    page = eyes.page
+    open_saved(eyes, run_both_ways(trace=True), tmp_path / "run.html")
+    assert page.inner_text(".clock") == "result"
+    cells = page.locator("#links tbody td").all_inner_texts()
+    assert cells == ["100.0 %", "3.333", "4.000", "100.0 %", "1.667", "10.00"]
+    assert "running" not in page.inner_text(".table tbody")
+    assert (
+        page.evaluate("document.querySelector('.play').click(), document.querySelector('.clock').textContent")
+        == "round 0"
+    )
+    assert eyes.complaints == []

@@ -69,6 +69,7 @@ def test_every_series_can_be_chosen_or_is_named_as_lacking(page, show):
     rules = {"loads": MAX_SERIES - 2, "more": {"x": [1.0] * 50}}
     show(vicinal.run(nx.path_graph(2), record_much, rules=rules, lockstep=True))
     assert page.locator("#tabs button").count() == MAX_SERIES
+    assert page.locator("#below").bounding_box()["height"] >= 160
     assert "lacks x.2 to x.49." in page.inner_text(".table .omitted")
 
 

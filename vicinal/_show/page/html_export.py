@@ -26,8 +26,8 @@ SCRIPT_MODULES = (
     "next-run",
     "overflow",
     "states",
-    "periods",
     "svg",
+    "periods",
     "diagram",
     "verdict",
     "vendor/uPlot",
@@ -76,16 +76,21 @@ def save_page(run_dir: Path, file: Path) -> None:
 
 
 def write_page(html: str, file: Path) -> None:
-    """Write a page's file. Raise ``UserError`` if that fails, or if a run could take the file for its own."""
+    """Write a page's file. Raise ``UserError`` if that fails, or if the name may be that of other data."""
     with report_unwritable(file):
         target = file.resolve()
-        run_dir = next(filter(_is_run_directory, target.parents), None)
-        if run_dir is not None and target.suffix.lower() not in (".html", ".htm"):
-            raise UserError(
-                f"{file}: lies in the run directory {run_dir.name}, whose files a page must not replace; "
-                "choose a name that ends in .html"
-            )
+        if target.suffix.lower() not in (".html", ".htm") and (risk := _describe_risk(target)):
+            raise UserError(f"{file}: {risk}; choose a name that ends in .html")
         write_file_atomically(file, html.encode())
+
+
+def _describe_risk(file: Path) -> str | None:
+    """Return what a page would destroy if it were written to this file, or None."""
+    if run_dir := next(filter(_is_run_directory, file.parents), None):
+        return f"lies in the run directory {run_dir.name}, whose files a page must not replace"
+    if file.is_file() and file.stat().st_size:
+        return "exists, and a page must not replace it"
+    return None
 
 
 def _is_run_directory(folder: Path) -> bool:

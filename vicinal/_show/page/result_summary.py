@@ -69,7 +69,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         ],
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
         "table": asdict(table),
-        **({"more_table": asdict(format_declared_table(result, names[0], None))} if names else {}),
+        **({"more_table": asdict(_format_second_table(result, names[0]))} if names else {}),
         "checks": [
             asdict(row)
             for _, rows in result_sections(result, brief=result.passed)
@@ -80,6 +80,18 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             {"title": title, "rows": [asdict(row) for row in rows]} for title, rows in result_sections(result)
         ],
     }
+
+
+def _format_second_table(result: Result, name: str) -> OutcomeText:
+    """Format a declared table with any column of times first, because only that one stays in view."""
+    table = format_declared_table(result, name, None)
+    order = sorted(range(len(table.header)), key=lambda k: table.header[k] != "time")
+    return replace(
+        table,
+        header=[table.header[k] for k in order],
+        numeric=[table.numeric[k] for k in order],
+        rows=[[row[k] for k in order] for row in table.rows],
+    )
 
 
 def _write_returned_none(table: OutcomeText, result: Result) -> OutcomeText:

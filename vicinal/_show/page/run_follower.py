@@ -52,7 +52,6 @@ from vicinal.interface._run_data.record import align_final_epochs, select_rows
 from vicinal.node._driver import status
 from vicinal.node._driver.telemetry import TRACE_ORIGIN
 from vicinal.node._process.connection import ReconnectingConnection
-from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.protocol._rules.world import WORLD_PREFIX
 from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in, name_agents_in_event
 
@@ -211,9 +210,7 @@ class RunFollower:
             hides_initial=records_initial_values(self.scene.loaded.spec),
             has_own_clocks="machines" in self.scene.meta,
             has_start=shows_start(self.scene.loaded),
-            hides_constants=any(
-                is_bundled(cls, "mechanisms") for cls in type(self.scene.loaded.family).__mro__
-            ),
+            hides_constants=self.scene.loaded.family._extends_bundled,
         )
 
     def _read_all(self) -> None:
@@ -407,8 +404,11 @@ class RunFollower:
         """Return what is new since the version ``known`` of the trace, or None without a trace."""
         if not self.scene.loaded.spec.record.trace:
             return None
-        self._trace_feed = self._trace_feed or TraceFeed(self.scene.run_dir, self.scene.loaded)
+        if self._trace_feed is None:
+            self._trace_feed = TraceFeed(self.scene.run_dir, self.scene.loaded, self.scene.legend.links)
         data = self._trace_feed.read_since(known)
+        if self.live:
+            data["reported"] = self._trace_feed.list_reported_rounds()
         if has_stale_records(self.scene.meta, self.scene.loaded):
             data["notice"] = ". ".join(filter(None, (str(data["notice"]), STALE_RECORDS)))
         if self.result is not None and self.result.mechanism == "protocol" and not data["cut"]:

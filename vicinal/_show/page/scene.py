@@ -18,6 +18,7 @@ from vicinal._results.record.run_files.stored_code import load_for_display
 from vicinal._show.graph_layout import lay_out_graph
 from vicinal._show.page import result_summary
 from vicinal._show.page.frames import ConvergenceTarget
+from vicinal._show.page.names_of_ids import NamesOfIds
 from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
 from vicinal.node._user_code.importable import name_for_display
@@ -111,7 +112,7 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         **_describe_target(quantity),
         **_describe_drawn_agents(loaded, legend, index_of),
         "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
-        "network": _describe_shared_links(legend, index_of, name_links(loaded, legend.links)),
+        "network": _describe_shared_links(loaded, legend, index_of),
         **describe_drawing(loaded._stored_attributes, agents, edges, loaded.nodes),
         **({"traced": True} if loaded.spec.record.trace else {}),
     }
@@ -121,7 +122,8 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         facts["mechanism"] = name_for_display(loaded.spec.mechanism.function)
         if quantity is not None and quantity.scale != 1:
             facts["sought"] = f"{quantity.target}, relative to {quantity.scale:.4g}"
-    private = {agent: dict(loaded.utilities[agent]) for agent in agents}
+    names = NamesOfIds(loaded, legend.links)
+    private = {agent: names.restore_in_input(loaded.utilities[agent]) for agent in agents}
     if target is not None:
         for agent in private.keys() & target.values.keys():
             private[agent]["optimum"] = [float(x) for x in target.values[agent]]
@@ -201,7 +203,8 @@ def _describe_drawn_agents(
     recorded = loaded.recorded
     names = {i: name_agent(i, loaded.nodes) for i in index_of}
     link_names = name_links(loaded, legend.links)
-    labels = {i: label for i, label in loaded.labels.items() if label != names.get(i)}
+    labels = {i: f"{route[0]} to {route[-1]}" for i, route in legend.routes.items()}
+    labels |= {i: label for i, label in loaded.labels.items() if label != names.get(i)}
     return {
         **({"nodes": list(names.values())} if loaded.nodes else {}),
         "shown": len(index_of),
@@ -213,7 +216,7 @@ def _describe_drawn_agents(
 
 
 def _describe_shared_links(
-    legend: Legend, index_of: Mapping[str, int], labels: Mapping[str, str]
+    loaded: LoadedScenario, legend: Legend, index_of: Mapping[str, int]
 ) -> dict[str, object]:
     """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
     named locations, also lay those out on a map, with the routes through them.
@@ -224,7 +227,13 @@ def _describe_shared_links(
     ends = sorted(link_graph)
     location_index: dict[str, int] = {location: k for k, location in enumerate(ends)}
     routes = {index_of[i]: route for i, route in legend.routes.items() if i in index_of}
+    backbone = getattr(loaded.spec.environment, "backbone", None)
+    is_directed = bool(getattr(backbone, "directed", False))
+    labels = name_links(loaded, legend.links)
+    if is_directed:
+        labels |= {link.name: " → ".join(link.ends) for link in legend.links if link.ends is not None}
     return {
+        "directed": is_directed,
         "links": [
             {
                 "name": link.name,

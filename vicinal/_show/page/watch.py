@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._results.record.journal.run_trace import RunTrace
 from vicinal._results.record.run_files.final_reports import read_final_reports
+from vicinal._show.absent_agents import read_churn
 from vicinal._show.graph_layout import read_given_positions
 from vicinal._show.page.machine_paths import hide_folders
+from vicinal._show.page.names_of_ids import NamesOfIds
 from vicinal.errors import UserError
 from vicinal.node._driver.trace_text import describe
 from vicinal.node._values.attribute_values import unpack_attribute
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal._results.judge.result import Result
+    from vicinal.interface.legend import Link
     from vicinal.topologies import LoadedScenario
 
 # A graph with up to this many nodes and over two thirds of all possible edges is drawn as a circle, so that
@@ -68,7 +71,9 @@ class TraceFeed:
     all events from the first that differs.
     """
 
-    def __init__(self, run_dir: Path, loaded: LoadedScenario) -> None:
+    def __init__(self, run_dir: Path, loaded: LoadedScenario, links: Iterable[Link]) -> None:
+        self._names = NamesOfIds(loaded, links)
+        self._has_churn = read_churn(loaded) is not None
         self._trace = RunTrace.read(run_dir, loaded, with_absent_edges=True)
         self._name = uuid.uuid4().hex  # a browser may know a version from before the server's restart
         self._kept: list[int] = []  # for each change, the number of leading events that it left in place
@@ -81,7 +86,15 @@ class TraceFeed:
         kept = 0
         if match := re.fullmatch(rf"{self._name}-([0-9]{{1,9}})", known):
             kept = min(self._kept[int(match[1]) :], default=len(self._trace.events))
-        return to_page_data(self._trace, kept) | {"version": f"{self._name}-{len(self._kept)}"}
+        data = to_page_data(self._trace, kept)
+        data["events"] = list(map(self._names.restore_in_event, data["events"]))
+        return data | {"has_churn": self._has_churn, "version": f"{self._name}-{len(self._kept)}"}
+
+    def list_reported_rounds(self) -> dict[str, tuple[int, int]]:
+        """Return the latest epoch and round that each agent has reported; at first, that is round -1."""
+        if self._trace.is_timed:
+            return {}
+        return {agent: self._trace.reported.get(agent, (0, -1)) for agent in self._trace.nodes}
 
 
 def has_stale_records(meta: Mapping[str, Any], loaded: LoadedScenario) -> bool:
@@ -109,7 +122,7 @@ def list_early_returns(run_dir: Path, loaded: LoadedScenario) -> list[tuple[int,
     return [entry for entry in returns if entry[:2] < returns[-1][:2]]
 
 
-def to_page_data(trace: RunTrace, kept: int = 0) -> dict[str, object]:
+def to_page_data(trace: RunTrace, kept: int = 0) -> dict[str, Any]:
     """Return a trace without its first ``kept`` events, and with the user's nodes in the texts of faults."""
     events = [
         [*event[:5], hide_folders(name_agents_in(event[5], trace.nodes), trace.nodes.values()), *event[6:]]

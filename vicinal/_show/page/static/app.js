@@ -58,7 +58,8 @@ class Page {
     this.timeline = new Timeline($("timeline"), $("events"), this.data, (frame, moment) => this.seek(frame, moment));
     this.table = new Table(document.querySelector(".table"), run, this.readings, choose);
     this.data.watchers.push((begin, end) => this.changed(begin, end));
-    this.watch = run.traced ? new Watch($("watch"), run, this.graph, { choose, onStep: (step, states) => this.seekStep(step, states) }) : null;
+    const onStep = (step, states) => this.seekStep(step, states);
+    this.watch = run.traced ? new Watch($("watch"), run, this.graph, { choose, onStep, opensAtEnd: !run.own }) : null;
     this.controls();
     this.view(this.network !== null && (run.traced || run.network.names.length) ? "links" : "talk");
     this.head();
@@ -563,7 +564,8 @@ class Page {
       if (outcome.wall_seconds) shown.push(["wall time", `${number(outcome.wall_seconds, 3)} s`]);
       const loads = Object.entries(outcome.used ?? {});
       if (loads.length) {
-        const [link, load] = loads.reduce((most, each) => (each[1] > most[1] ? each : most));
+        const [fullest, load] = loads.reduce((most, each) => (each[1] > most[1] ? each : most));
+        const link = this.run.network.links.find(({ name }) => name === fullest)?.label ?? fullest;
         shown.push([`load of ${link}, the fullest link`, `${number(100 * load, 4)} %`]);
       }
     }

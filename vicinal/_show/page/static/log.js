@@ -83,6 +83,8 @@ export class Log {
       lines.append(line);
     }
     if (rows.length > MAX_STEP_LINES) lines.append(element("p", `and ${rows.length - MAX_STEP_LINES} more; choose an agent to see its lines`, "quiet"));
+    const unreported = this.steps.listUnreported(k);
+    if (unreported.length) lines.append(element("p", `This round may be incomplete: nothing has come yet from ${this.listNames(unreported)}.`, "quiet"));
     if (k === this.steps.failing) lines.append(element("p", `✗ ${this.failure}`, "fault"));
     block.append(this.linkTo(k, this.steps.nameStep(k)), lines);
     return block;
@@ -110,9 +112,12 @@ export class Log {
   describeAbsences({ links, agents }) {
     const shown = links.filter(([from, to]) => concerns(this.chosen, { from, to }));
     const edges = `so nothing is sent on: ${clip(nameLinks(shown, this.names), MAX_EDGES_TEXT)}`;
-    if (agents.length === 0) return `absent, ${edges}`;
-    const names = clip(agents.map((i) => this.names[i]).join(", "), MAX_EDGES_TEXT);
-    return `${names} ${agents.length > 1 ? "are" : "is"} absent${shown.length ? `, ${edges}` : ""}`;
+    if (agents.length === 0) return `edges are absent, ${edges}`;
+    return `${this.listNames(agents)} ${agents.length > 1 ? "are" : "is"} absent${shown.length ? `, ${edges}` : ""}`;
+  }
+
+  listNames(agents) {
+    return clip(agents.map((i) => this.names[i]).join(", "), MAX_EDGES_TEXT);
   }
 
   describeState(row) {

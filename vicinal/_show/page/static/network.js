@@ -1,14 +1,19 @@
 // The shared links view: a map and a table with the load and price of each link, and the route of the chosen flow.
 
 import { number, onResize } from "./data.js";
+import { shortenApart } from "./shorten.js";
 import { hasBrokenOff } from "./states.js";
+import { shape } from "./svg.js";
 import { element } from "./verdict.js";
 
-const SVG = "http://www.w3.org/2000/svg";
 const FULL = 0.995; // a link counts as full at this fraction of its capacity
 const NAMED = 40; // hide the map's labels above this many nodes
 const [PRICE_WIDTH, TEXT_HEIGHT] = [36, 12]; // of the labels, in pixels
 const NAME_OFFSET = 14; // from a node to the middle of its name, in pixels
+const WIDE_CHARACTER = 11; // pixels
+const LANE_OFFSET = 8; // from the middle of a directed edge to each of its links, in pixels
+const ARROW = "M7,0L-6,-7v14z"; // it points to the right
+const ARROW_PLACE = 0.72; // as a part of its link's length, beyond the price
 
 export class Network {
   constructor(box, run, choose) {
@@ -16,27 +21,29 @@ export class Network {
     this.map = box.querySelector("svg");
     this.list = box.querySelector("tbody");
     this.links = run.network.links;
+    this.laneOffset = run.network.directed ? LANE_OFFSET : 0;
     this.map.toggleAttribute("hidden", run.network.names.length === 0);
     this.build();
     onResize(this.map, () => this.place());
   }
 
   build() {
-    const { names } = this.run.network;
+    const { names, directed } = this.run.network;
     this.lines = this.links.map((link) => {
-      const line = drawn("g", { class: "link" });
-      line.append(drawn("line", { class: "wide" }), drawn("line", { class: "load" }), drawn("text", {}));
+      const line = shape("g", { class: "link" });
+      const arrows = directed && link.ends !== null ? [shape("path", { class: "arrow", d: ARROW })] : [];
+      line.append(shape("line", { class: "wide" }), shape("line", { class: "load" }), ...arrows, shape("text", {}));
       line.addEventListener("click", () => this.choose(link.name));
       return line;
     });
     this.spots = names.map(() => {
-      const spot = drawn("g", { class: "place" });
-      spot.append(drawn("circle", { r: 5 }), drawn("text", {}));
+      const spot = shape("g", { class: "place" });
+      spot.append(shape("circle", { r: 5 }), shape("text", {}));
       return spot;
     });
     // A route also passes edges that are no links, because their one user can never fill them.
-    this.routes = drawn("path", { class: "routes" });
-    this.way = drawn("path", { class: "way" });
+    this.routes = shape("path", { class: "routes" });
+    this.way = shape("path", { class: "way" });
     this.map.replaceChildren(this.routes, this.way, ...this.lines, ...this.spots);
     this.rows = this.links.map((link) => {
       const row = element("tr");
@@ -63,44 +70,78 @@ export class Network {
       const [low, span] = [Math.min(...all), Math.max(...all) - Math.min(...all)];
       return all.map((value) => (span > 0 ? margin + ((value - low) / span) * (size - 2 * margin) : size / 2));
     };
-    const ys = scaled(1, height, 26);
+    const ys = scaled(1, height, 26 + this.laneOffset);
     const at = scaled(0, width, 52).map((x, k) => [x, ys[k]]);
     this.spots.forEach((spot, k) => spot.setAttribute("transform", `translate(${at[k].join()})`));
     this.at = at;
     set(this.routes, { d: Object.values(this.run.network.routes).map((route) => this.trace(route)).join("") });
+    this.size = { width, height };
+    this.shorten = shortenApart(this.run.network.names, Math.floor(width / WIDE_CHARACTER));
+    this.priceBoxes = this.links.flatMap(({ ends }, k) => (ends === null ? [] : [this.placeLink(this.lines[k], ends)]));
     this.showWay();
-    const middles = [];
-    this.links.forEach(({ ends }, k) => {
-      if (ends === null) return;
-      const [[x1, y1], [x2, y2]] = ends.map((end) => at[end]);
-      for (const line of this.lines[k].querySelectorAll("line")) set(line, { x1, y1, x2, y2 });
-      set(this.lines[k].lastChild, { x: (x1 + x2) / 2, y: (y1 + y2) / 2 + 4 });
-      middles.push([(x1 + x2) / 2, (y1 + y2) / 2]);
-    });
-    // A name takes the first place at which it hides no price: above its node, below it, or shifted to a side.
-    this.spots.forEach(({ lastChild: name }, k) => {
-      const half = name.getComputedTextLength() / 2;
-      const shifts = [0, half, -half].filter((x) => x === 0 || (at[k][0] + 2 * x >= 0 && at[k][0] + 2 * x <= width));
-      const places = shifts.flatMap((x) => [[x, -NAME_OFFSET], [x, NAME_OFFSET]]);
-      const hides = ([x, y], middle) =>
-        Math.abs(middle[0] - at[k][0] - x) < half + PRICE_WIDTH / 2 && Math.abs(middle[1] - at[k][1] - y) < TEXT_HEIGHT;
-      const [x, y] = places.find((place) => !middles.some((middle) => hides(place, middle))) ?? places[0];
-      set(name, { x, y: y + 4 });
-    });
   }
 
-  // Return the path data of a line through these nodes.
+  // Return the line from one node to another, and the unit vector to its `right`. On a directed backbone, each
+  // direction keeps to its right, as on a road.
+  findLine(from, to) {
+    const [[x1, y1], [x2, y2]] = [this.at[from], this.at[to]];
+    const angle = Math.atan2(y2 - y1, x2 - x1);
+    const right = { x: -Math.sin(angle), y: Math.cos(angle) };
+    const shift = (x, y) => [x + this.laneOffset * right.x, y + this.laneOffset * right.y];
+    return { start: shift(x1, y1), end: shift(x2, y2), angle, right };
+  }
+
+  // Position a link's line, its price and any arrow. Return the box of the price.
+  placeLink(group, ends) {
+    const { start: [x1, y1], end: [x2, y2], angle, right } = this.findLine(...ends);
+    for (const line of group.querySelectorAll("line")) set(line, { x1, y1, x2, y2 });
+    const price = { x: (x1 + x2) / 2, y: (y1 + y2) / 2, width: PRICE_WIDTH };
+    if (this.run.network.directed) {
+      const place = [x1 + ARROW_PLACE * (x2 - x1), y1 + ARROW_PLACE * (y2 - y1)];
+      set(group.querySelector(".arrow"), { transform: `translate(${place.join()}) rotate(${(180 * angle) / Math.PI})` });
+      // The price stands on the side that faces away from the opposite link.
+      price.x += right.x * (LANE_OFFSET + PRICE_WIDTH / 2);
+      price.y += right.y * (LANE_OFFSET + TEXT_HEIGHT / 2);
+    }
+    set(group.lastChild, { x: price.x, y: price.y + 4 });
+    return price;
+  }
+
+  // Return the path data of a route through these nodes.
   trace(nodes) {
-    return nodes.map((node, k) => `${k ? "L" : "M"}${this.at[node].join()}`).join("");
+    const lines = nodes.slice(1).map((node, k) => this.findLine(nodes[k], node));
+    const points = new Set(lines.flatMap(({ start, end }) => [start.join(), end.join()])); // undirected lines share their ends
+    return points.size ? `M${[...points].join("L")}` : "";
   }
 
   // Mark the route of the chosen agent, and name its nodes even on a crowded map.
   showWay() {
+    if (!this.at) return;
     const { names, routes } = this.run.network;
     const way = routes[this.agent] ?? [];
-    if (this.at) set(this.way, { d: this.trace(way) });
+    set(this.way, { d: this.trace(way) });
     this.spots.forEach(({ lastChild: name }, k) => {
-      name.textContent = names.length <= NAMED || way.includes(k) ? names[k] : "";
+      name.textContent = names.length <= NAMED || way.includes(k) ? this.shorten(names[k]) : "";
+    });
+    this.placeNames();
+  }
+
+  // A name takes the first place at which it hides no other text: above its node, below it, shifted to a side, or
+  // a line further away. It always lies within the map.
+  placeNames() {
+    const taken = [...this.priceBoxes];
+    const isFree = (box) => box.y >= TEXT_HEIGHT / 2 && box.y <= this.size.height - TEXT_HEIGHT / 2 && !taken.some((other) => overlap(box, other));
+    const distances = [0, TEXT_HEIGHT].map((more) => NAME_OFFSET + this.laneOffset + more);
+    const widths = this.spots.map(({ lastChild: name }) => name.getComputedTextLength());
+    widths.forEach((width, k) => {
+      if (width === 0) return;
+      const [x, y] = this.at[k];
+      const half = width / 2;
+      const middles = [x, x + half, x - half].map((middle) => Math.max(half, Math.min(middle, this.size.width - half)));
+      const places = distances.flatMap((distance) => middles.flatMap((middle) => [y - distance, y + distance].map((top) => ({ x: middle, y: top, width }))));
+      const place = places.find(isFree) ?? places[0];
+      taken.push(place);
+      set(this.spots[k].lastChild, { x: place.x - x, y: place.y - y + 4 });
     });
   }
 
@@ -124,7 +165,8 @@ export class Network {
     if (this.sketch.live) return "Loads and prices are shown when the run has ended.";
     if (hasBrokenOff(this.sketch)) return "The run has no result, so the links' loads are not known. The curves show what the agents had reached.";
     if (this.spots.length === 0) return ""; // there is no map
-    return `${hasLoads ? "Width: fraction of the capacity in use; orange: full. " : ""}The number is the link's price.`;
+    const prices = this.run.network.directed ? "Each direction is a link, with its price beside it." : "The number is the link's price.";
+    return `${hasLoads ? "Width: fraction of the capacity in use; orange: full. " : ""}${prices}`;
   }
 
   // Update the view. `prices` holds the prices of links that are agents, and `route` the links of the
@@ -150,8 +192,9 @@ export class Network {
   }
 }
 
-function drawn(name, attributes) {
-  return set(document.createElementNS(SVG, name), attributes);
+// Return whether the boxes of two texts, each with its middle and its width, overlap.
+function overlap(a, b) {
+  return Math.abs(a.x - b.x) < (a.width + b.width) / 2 && Math.abs(a.y - b.y) < TEXT_HEIGHT;
 }
 
 function set(element, attributes) {

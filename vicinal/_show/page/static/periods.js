@@ -1,8 +1,13 @@
 // Charts of an outcome over periods of time: stacked bars and stepped lines.
 
+import { shape } from "./svg.js";
+
 const COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#888888"];
-const DASHES = ["none", "6 3", "2 3"];
-const LEFT = 56, RIGHT = 400, TOP = 26, BOTTOM = 170;
+const DASHES = [["solid", "none"], ["dashed", "6 3"], ["dotted", "2 3"]]; // in the key, and in the chart
+const TOP = 8; // pixels; horizontal positions are in per cent, so that texts keep their size at any width
+const BOTTOM = 152;
+const HEIGHT = 186;
+const MAX_VALUE_TEXT = 8; // characters that fit beside the axis
 const ROUNDING = 1e-6; // of a sum of widths, as a share of the largest
 
 export function showPeriodCharts(box, charts) {
@@ -11,7 +16,7 @@ export function showPeriodCharts(box, charts) {
   const holder = document.createElement("div");
   holder.className = "periods";
   const show = (subject) => {
-    for (const old of holder.querySelectorAll("svg")) old.remove();
+    for (const old of holder.querySelectorAll("figure")) old.remove();
     holder.append(...charts.filter((chart) => chart.subject === subject).map(draw));
   };
   const subjects = [...new Set(charts.map((chart) => chart.subject))].filter(Boolean);
@@ -30,14 +35,8 @@ function chooser(subjects, show) {
   return label;
 }
 
-function shape(name, attributes, text = "") {
-  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
-  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
-  made.textContent = text;
-  return made;
-}
-
-function draw({ title, unit, stacked, lines, colours = {}, times = [], widths = [] }) {
+function draw(chart) {
+  const { title, unit, stacked, lines, colours = {}, widths = [] } = chart;
   const periods = Object.values(lines)[0].length;
   const above = Array(periods).fill(0), below = Array(periods).fill(0);
   const layers = Object.entries(stacked).map(([name, values]) => [name, values.map((value, t) => {
@@ -48,37 +47,61 @@ function draw({ title, unit, stacked, lines, colours = {}, times = [], widths = 
   const low = Math.min(...all), high = Math.max(...all);
   const edges = [0];
   for (let t = 0; t < periods; t++) edges.push(edges[t] + (widths[t] ?? 1));
-  const x = (t) => LEFT + (RIGHT - LEFT) * edges[t] / edges[periods];
+  const x = (t) => 100 * edges[t] / edges[periods];
   const y = (value) => BOTTOM - (BOTTOM - TOP) * (value - low) / (high - low || 1);
-  const svg = shape("svg", { viewBox: "0 0 530 205", role: "img", "aria-label": title, "font-size": 11, fill: "currentColor" });
-  const label = (left, top, text, anchor = "start") => svg.append(shape("text", { x: left, y: top, "text-anchor": anchor }, text));
-  let row = TOP;
-  const add = (name, path, sample, style) => {
-    svg.append(shape("path", { d: `${path} M${RIGHT + 10},${row} ${sample}`, ...style }));
-    label(RIGHT + 32, row + 4, name);
-    row += 16;
-  };
+  const plot = shape("svg", { viewBox: `0 0 100 ${HEIGHT}`, preserveAspectRatio: "none" });
+  const key = Object.assign(document.createElement("div"), { className: "keys" });
   layers.forEach(([name, bars], k) => {
-    const path = bars.map(([from, to], t) => `M${x(t)},${y(from)} V${y(to)} H${x(t + 1)} V${y(from)} Z`).join(" ");
-    add(name, path, "m0,-4 h16 v8 h-16 Z", { fill: COLOURS[(Object.hasOwn(colours, name) ? colours[name] : k) % COLOURS.length], opacity: 0.7 });
+    const d = bars.map(([from, to], t) => `M${x(t)},${y(from)} V${y(to)} H${x(t + 1)} V${y(from)} Z`).join(" ");
+    const fill = COLOURS[(Object.hasOwn(colours, name) ? colours[name] : k) % COLOURS.length];
+    plot.append(shape("path", { d, fill, opacity: 0.7 }));
+    key.append(explain(name, "area", { background: fill, opacity: 0.7 }));
   });
   Object.entries(lines).forEach(([name, values], k) => {
-    const path = values.map((value, t) => `${t ? "L" : "M"}${x(t)},${y(value)} H${x(t + 1)}`).join(" ");
-    const stroke = layers.length ? "currentColor" : COLOURS[k % COLOURS.length];
-    add(name, path, "h16", { fill: "none", stroke, "stroke-width": 1.5, "stroke-dasharray": DASHES[k % DASHES.length] });
+    const d = values.map((value, t) => `${t ? "L" : "M"}${x(t)},${y(value)} H${x(t + 1)}`).join(" ");
+    const stroke = layers.length ? "var(--text)" : COLOURS[k % COLOURS.length];
+    const [border, dashes] = DASHES[k % DASHES.length];
+    plot.append(shape("path", { d, class: "steps", stroke, "stroke-dasharray": dashes }));
+    key.append(explain(name, "dash", { borderTop: `2px ${border} ${stroke}` }));
   });
-  label(LEFT, 13, `${title} (${unit})`);
-  for (const value of [low, Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2, high]) {
-    label(LEFT - 6, y(value) + 4, Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3)), "end");
-  }
+  const figure = document.createElement("figure");
+  figure.append(
+    Object.assign(document.createElement("figcaption"), { textContent: `${title} (${unit})` }),
+    shape("svg", { height: HEIGHT, role: "img", "aria-label": title }, plot, ...labelValues(low, high, y), ...labelPeriods(chart, edges, x)),
+    key,
+  );
+  return figure;
+}
+
+// Return an entry of a chart's key.
+function explain(name, className, style) {
+  const sample = Object.assign(document.createElement("i"), { className });
+  Object.assign(sample.style, style);
+  const entry = document.createElement("span");
+  entry.append(sample, name);
+  return entry;
+}
+
+function labelValues(low, high, y) {
+  const middle = Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2;
+  return [low, middle, high].map((value) => {
+    const rounded = Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3));
+    const text = String(rounded).length > MAX_VALUE_TEXT ? rounded.toExponential().replace("e+", "e") : String(rounded);
+    return shape("text", { x: -6, y: y(value) + 4, "text-anchor": "end" }, text);
+  });
+}
+
+function labelPeriods({ times = [], widths = [] }, edges, x) {
+  const label = (left, top, text) => shape("text", { x: `${left}%`, y: top, "text-anchor": "middle" }, text);
+  const labels = [];
   // A whole number of the longest periods leads from one full hour to another.
   const longest = widths.length ? Math.max(...widths) : 1;
-  const distance = longest * Math.ceil(edges[periods] / longest / (times[0]?.length > 5 ? 4 : 8) - ROUNDING);
-  for (let t = 0, next = 0; t < periods; t++) {
+  const most = times[0]?.length > 5 ? 3 : 6; // so many fit on a phone
+  const distance = longest * Math.ceil(edges.at(-1) / longest / most - ROUNDING);
+  for (let t = 0, next = 0; t < edges.length - 1; t++) {
     if (edges[t] < next - ROUNDING * longest) continue;
-    label(times.length ? x(t) : (x(t) + x(t + 1)) / 2, BOTTOM + 14, times[t] ?? t, "middle");
+    labels.push(label(times.length ? x(t) : (x(t) + x(t + 1)) / 2, BOTTOM + 17, times[t] ?? String(t)));
     next = edges[t] + distance;
   }
-  label((LEFT + RIGHT) / 2, BOTTOM + 28, times.length ? "time" : "period", "middle");
-  return svg;
+  return [...labels, label(50, BOTTOM + 31, times.length ? "time" : "period")];
 }

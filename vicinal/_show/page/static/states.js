@@ -26,7 +26,8 @@ export const AGENT_OUTAGES = {
   leave: "left", stopped: "stopped", crash: "down", amnesia: "down", down: "down", pause: "paused", stall: "paused", silent: "silent",
 };
 export const LINK_OUTAGES = { cut: "cut", partition: "cut", "broker-kill": "cut", hold: "held" };
-const PRECEDENCE = ["left", "stopped", "down", "paused", "silent"]; // what is known hides what is inferred
+export const UNDER_CHURN = ["absent", "unheard"]; // the states of an agent that is not known to be present
+const PRECEDENCE = ["left", "stopped", "down", "paused", "silent", ...UNDER_CHURN]; // what is known hides what is inferred
 
 // Turn events {time, kind, agents, links, lasts} into outages {from, to, state, kind, agent or link}. One without a
 // duration lasts until "back" or "heal".

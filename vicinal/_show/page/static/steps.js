@@ -55,7 +55,8 @@ export class Steps {
     wordMessages(this.messages);
     if (!timed) this.placeLateMessages();
     if (trace.has_all_fates) this.keepPendingMessages();
-    this.outages = listOutages(this.faults);
+    this.firstUnreported = ids.map((id) => this.findStepAfter(trace.reported?.[id]));
+    this.outages = [...listOutages(this.faults), ...this.listAbsences(trace.has_churn)].sort((a, b) => a.from - b.from);
     const delays = Float64Array.from(this.messages.filter(({ delay }) => delay >= 0), ({ delay }) => delay).sort();
     this.lateAfter = Math.max(LATE_SECONDS, LATE_FACTOR * delays[delays.length >> 1]);
   }
@@ -193,9 +194,35 @@ export class Steps {
     this.hasAbsentEdges = true;
   }
 
-  listAbsentAgents(k) {
-    const [row] = this.list[k].rows;
-    return row?.type === "absent" ? row.agents : [];
+  // Return the outages of agents under churn. In a round that one has yet to report, its presence is not known.
+  listAbsences(hasChurn) {
+    if (!hasChurn) return [];
+    const absences = [];
+    const latest = new Map(); // agent -> its latest absence
+    this.list.forEach(({ rows: [row] }, k) => {
+      for (const agent of row?.type === "absent" ? row.agents : []) {
+        if (latest.get(agent)?.to !== k) {
+          latest.set(agent, { from: k, state: "absent", agent });
+          absences.push(latest.get(agent));
+        }
+        latest.get(agent).to = k + 1;
+      }
+    });
+    const unknown = this.firstUnreported.map((from, agent) => ({ from, to: Infinity, state: "unheard", agent }));
+    return [...absences, ...unknown.filter(({ from }) => from < Infinity)];
+  }
+
+  // Return the first round after the [epoch, round] that an agent of a live run has `reported`, as a step, or Infinity.
+  findStepAfter(reported) {
+    if (reported === undefined) return Infinity;
+    const [lastEpoch, lastRound] = reported;
+    const k = this.list.findLastIndex(({ epoch, at }) => epoch < lastEpoch || (epoch === lastEpoch && at <= lastRound)) + 1;
+    return k < this.list.length ? k : Infinity;
+  }
+
+  // Return the agents of a live run from which nothing has come yet for a round or a later one.
+  listUnreported(k) {
+    return this.order.filter((i) => this.firstUnreported[i] <= k);
   }
 
   listAbsentLinks(k) {

@@ -49,8 +49,12 @@ export class Table {
       { key: "state", title: "state", text: true },
       ...this.data.names.map((name) => ({ key: name, title: titleOf(name) })),
       { key: "degree", title: "neighbours" },
-      ...own.map((name) => ({ key: `own ${name}`, title: name === "optimum" ? "x* (optimum)" : name, own: name })),
     ];
+    const titles = new Set(this.columns.map(({ title }) => title));
+    for (const name of own) {
+      const title = name === "optimum" ? "x* (optimum)" : name;
+      this.columns.push({ key: `own ${name}`, title: titles.has(title) ? `private ${title}` : title, own: name });
+    }
     const row = document.createElement("tr");
     for (const column of this.columns) {
       const cell = document.createElement("th");

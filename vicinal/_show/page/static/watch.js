@@ -8,7 +8,7 @@ import { Log, concerns } from "./log.js";
 import { Menus, OWN_NAME } from "./menus.js";
 import { Pointers } from "./pointers.js";
 import { SpaceTime, findPast } from "./spacetime.js";
-import { STATES, outagesWithin } from "./states.js";
+import { STATES, UNDER_CHURN, outagesWithin } from "./states.js";
 import { RETURNED, Steps, isHeld, listChanges } from "./steps.js";
 import { captionOf, compareNames, shortText, withoutClass } from "./values.js";
 import { element } from "./verdict.js";
@@ -26,9 +26,9 @@ const KEYS = { ArrowLeft: "back", ArrowRight: "next", PageUp: "earlier", PageDow
 
 export class Watch {
   // The view takes over the page's `graph`. It calls `choose` to select an agent, and `onStep` with each step shown
-  // and the agents' states, of which old ones are empty.
-  constructor(box, run, graph, { choose, onStep = () => {} }) {
-    Object.assign(this, { box, run, graph, choose, onStep });
+  // and the agents' states, of which old ones are empty. A finished run opens at its first step, unless it `opensAtEnd`.
+  constructor(box, run, graph, { choose, onStep = () => {}, opensAtEnd = false }) {
+    Object.assign(this, { box, run, graph, choose, onStep, opensAtEnd });
     this.events = [];
     this.step = 0;
     this.cursor = REST; // the position of the arrows, in steps
@@ -111,9 +111,10 @@ export class Watch {
     const shown = this.steps?.list[this.step];
     const kept = trace.kept ?? 0;
     this.part("notice").textContent = trace.notice ?? "";
-    if (!isFirst && isLive && kept === this.events.length && !trace.events.length && trace.cut === this.isCut) return;
+    const progress = JSON.stringify([trace.cut, trace.reported]);
+    if (!isFirst && isLive && kept === this.events.length && !trace.events.length && progress === this.progress) return;
     this.isLive = isLive;
-    this.isCut = trace.cut;
+    this.progress = progress;
     this.events = this.events.slice(0, kept).concat(trace.events);
     this.steps = new Steps({ ...trace, events: this.events }, this.run.ids, this.order);
     this.endStates = trace.endStates ?? null;
@@ -124,7 +125,7 @@ export class Watch {
     this.part("key-open").lastChild.textContent = trace.has_all_fates ? " still on its way" : " arrival not seen";
     if (trace.failure) this.showFailure(trace.failure);
     if (isFirst && trace.failure && this.graph.isLarge) this.setView("time");
-    if (isFirst && (isLive || trace.failure)) this.step = this.steps.failing ?? Math.max(0, this.steps.last);
+    if (isFirst && (isLive || trace.failure || this.opensAtEnd)) this.step = this.steps.failing ?? Math.max(0, this.steps.last);
     // Reports that came late may have added steps before the one shown.
     else if (shown && this.steps.list[this.step]?.at !== shown.at) {
       this.step = Math.max(0, this.steps.list.findLastIndex(({ at, epoch }) => epoch <= shown.epoch && at <= shown.at));
@@ -275,7 +276,6 @@ export class Watch {
     this.part("count").textContent = `step ${k + 1} of ${steps.list.length}`;
     const agents = this.run.ids.map((_, i) => steps.agentAt(i, k));
     const { away, cuts } = outagesWithin(this.isAfterCut ? [] : steps.outages, k);
-    for (const i of steps.listAbsentAgents(k)) if (!away.has(i)) away.set(i, "absent");
     const states = agents.map(({ status }, i) => {
       const ending = this.endingOf(i);
       if (ending === "failed") return ending;
@@ -285,6 +285,7 @@ export class Watch {
     const followsRound = !steps.timed && !steps.showsSent && at > 0 && at < Infinity && k !== steps.failing;
     const exception = agents.some(({ recordedIn, status }) => recordedIn || status === "done") ? " or older" : "";
     this.part("as-of").textContent = followsRound ? `values after round ${at - 1}${exception}` : "";
+    this.part("incomplete").hidden = steps.listUnreported(k).length === 0;
     Object.assign(this.graph, { states, cuts, absent: steps.listAbsentLinks(k), chosen, sizedBy: "", ...this.describeNodes(agents, states) });
     this.drawMessages();
     const past = this.part("view").value === "time" ? findPast(steps, k) : null;
@@ -307,7 +308,7 @@ export class Watch {
   correctStates(states) {
     const { steps, step } = this;
     const hasAllReturns = !steps.timed && steps.list.at(-1)?.isResult && step < steps.last;
-    const absent = new Set(step in steps.list ? steps.listAbsentAgents(step) : []);
+    const { away } = outagesWithin(steps.outages, step);
     return states.map((state, i) => {
       const traced = steps.agentAt(i, step);
       const ending = this.endingOf(i);
@@ -315,7 +316,7 @@ export class Watch {
       if (traced.status === "done" && (steps.timed || hasAllReturns)) return "done";
       if (ending && !STATES[state].sign) return ending;
       // A frame may cover several rounds, so the step decides.
-      if (absent.has(i) && !STATES[state].sign) return "absent";
+      if (UNDER_CHURN.includes(away.get(i)) && !STATES[state].sign) return away.get(i);
       if (state === "absent" && !this.isAfterCut) return steps.list[step]?.isResult ? "done" : "playing";
       if (state === "unknown" && traced.state.size > 0) return "playing"; // infinity leaves no measurement
       if (["failed", "aborted"].includes(state) && step < steps.last) return "playing";
@@ -406,7 +407,7 @@ export class Watch {
   buildHead(i, status) {
     const head = element("th", nameOf(this.run, i));
     if (STATES[status].sign || status === "failed") head.append(" ", element("span", STATES[status].title, "bad"));
-    else if (status === "aborted") head.append(" ", element("span", STATES[status].title, "quiet"));
+    else if (["aborted", ...UNDER_CHURN].includes(status)) head.append(" ", element("span", STATES[status].title, "quiet"));
     const { recordedIn } = this.steps.agentAt(i, this.step);
     if (status === "done" && !this.steps.timed && !this.steps.list[this.step].isResult) head.append(" ", element("span", "has returned", "quiet"));
     else if (recordedIn) head.append(" ", element("span", `last record in round ${recordedIn}`, "quiet"));

@@ -1,0 +1,89 @@
+"""Test in Chromium that the views of a trace show who is absent, and claim no presence that is not known."""
+
+import json
+from pathlib import Path
+
+import networkx as nx
+import pytest
+
+import vicinal
+from vicinal._results.record.run_files.directory import mark_run_live
+
+pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
+
+ROUNDS = 6
+CHURN = {"churn": {"leave": 0.4, "rejoin": 0.5}}
+# JavaScript that gives, for each band of the time view, whether a bar covers the start of each round.
+READ_BANDS = """(rounds) => {
+    const labels = [...document.querySelectorAll(".spacetime svg > text")];
+    const titles = labels.filter((text) => text.textContent.startsWith("round")).slice(0, rounds);
+    const places = titles.map((text) => text.x.baseVal[0].value + 5);
+    return [...document.querySelectorAll(".spacetime .band")].map((band) => {
+        const bars = [...band.querySelectorAll("rect")].map((bar) => bar.getBBox());
+        return places.map((place) => bars.some(({ x, width }) => x < place && place < x + width));
+    });
+}"""
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def greet(config):
+    presences = []
+    for _ in range(ROUNDS):
+        presences.append(config.present)
+        yield vicinal.Say(1, record={"x": 1})
+    return presences
+
+
+def run_ring():
+    return vicinal.run(
+        nx.cycle_graph(5), greet, links=CHURN, trace=True, lockstep=True, plot=False, out="run"
+    )
+
+
+def test_the_time_view_marks_who_is_absent(eyes):
+    result = run_ring()
+    result.save_page("run.html")
+    eyes.open(Path("run.html").resolve().as_uri())
+    eyes.page.select_option(".view", "time")
+    presences = [result.values[i] for i in range(5)]
+    assert not all(map(all, presences))
+    assert eyes.page.evaluate(READ_BANDS, ROUNDS) == presences
+    assert set(eyes.page.locator(".spacetime .absence").all_text_contents()) == {"absent"}
+    assert eyes.complaints == []
+
+
+def test_a_live_round_claims_no_presence_of_an_agent_that_has_yet_to_report(eyes, served):
+    page, last = eyes.page, ROUNDS - 1
+    result = run_ring()
+    late = next(i for i in range(5) if not result.values[i][last])
+    late_id = next(agent for agent, node in result.nodes.items() if node == late)
+    # Take the run back to the moment at which one absent agent's last round is on its way to the recorder.
+    trace = Path("run/trace.jsonl")
+    events = [x for x in map(json.loads, trace.read_text("utf-8").splitlines()) if isinstance(x, list)]
+    pending = [event for event in events if (event[0], event[2]) == (late_id, last)]
+    trace.write_text("".join(f"{json.dumps(event)}\n" for event in events if event not in pending))
+    Path("run/result.json").unlink()
+    mark_run_live(Path("run"))
+
+    def wait_for_state(state):
+        eyes.until(f"document.querySelectorAll('.table tbody tr')[{late}].cells[1].textContent === '{state}'")
+        assert page.locator(".states tbody th").all_inner_texts()[late] == f"{late} {state}"
+
+    eyes.open(served("run"))
+    wait_for_state("not known")
+    assert page.inner_text(".clock") == f"round {last}"
+    assert page.is_visible(".incomplete")
+    assert f"incomplete: nothing has come yet from {late}." in page.inner_text(".log .current")
+    assert page.inner_text(".log").count("incomplete") == 1
+    assert not page.inner_text(".log .current .absent").startswith("absent")
+
+    with trace.open("a") as file:
+        file.writelines(f"{json.dumps(event)}\n" for event in pending)
+    wait_for_state("absent")
+    assert not page.is_visible(".incomplete")
+    assert "incomplete" not in page.inner_text(".log")
+    assert eyes.complaints == []
