@@ -4,6 +4,7 @@ Each error names the file or broker, the problem and the expected value. Certifi
 they are never retried.
 """
 
+import asyncio
 import datetime
 import functools
 import os
@@ -104,6 +105,24 @@ def explain_tls_error(error: BaseException | str, address: Address) -> BadCertif
     if isinstance(error, ssl.SSLError) and "certificate" in text:
         return BadCertificate(f"{address}: {error.reason or error}")
     return None
+
+
+async def raise_if_certificate_refused(address: Address, timeout: float) -> None:
+    """Raise ``BadCertificate`` if a broker answers a handshake with an alert within ``timeout`` seconds.
+
+    In TLS 1.3, that alert comes after the handshake. An MQTT client has written by then, and often gets only
+    a reset. This connection writes nothing.
+    """
+    try:
+        async with asyncio.timeout(timeout):
+            reader, writer = await asyncio.open_connection(address.host, address.port, ssl=context(address))
+            try:
+                await reader.read(1)
+            finally:
+                writer.transport.abort()
+    except OSError as error:  # this includes the timeout
+        if (refusal := explain_tls_error(error, address)) is not None:
+            raise refusal from None
 
 
 def _explain_verification_error(error: ssl.SSLCertVerificationError, address: Address) -> str:

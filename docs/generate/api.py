@@ -55,7 +55,7 @@ _PAGES = {
     "agents": (
         "Async agents",
         "See [Test an async protocol](../guides/async-agents.md).",
-        "explore search Simulation Failure agents.*",
+        "explore search Simulation Failure connect agents.*",
     ),
     "consensus": (
         "Consensus primitives",

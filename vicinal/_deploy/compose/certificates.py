@@ -21,12 +21,25 @@ if TYPE_CHECKING:
 _VALID_FROM = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 
-def has_expired(certificate: bytes) -> bool:
-    """Return whether a certificate in PEM format is past its end, by this machine's clock."""
+def read_expiry(certificate: bytes) -> datetime.datetime:
+    """Return the end of a certificate in PEM format."""
     from cryptography import x509
 
     end: datetime.datetime = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
-    return end < datetime.datetime.now(datetime.UTC)
+    return end
+
+
+def has_expired(certificate: bytes) -> bool:
+    """Return whether a certificate in PEM format is past its end, by this machine's clock."""
+    return read_expiry(certificate) < datetime.datetime.now(datetime.UTC)
+
+
+def list_hosts(certificate: bytes) -> list[str]:
+    """Return the host names and IP addresses for which a server's certificate in PEM format was issued."""
+    from cryptography import x509
+
+    extensions = x509.load_pem_x509_certificate(certificate).extensions
+    return [str(name.value) for name in extensions.get_extension_for_class(x509.SubjectAlternativeName).value]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,1 @@
+"""Nodes in the users' own programs: ``vicinal.connect``, and what its two commands need."""
