@@ -45,7 +45,7 @@ _PAGES = {
     "bundled": (
         "Bundled mechanisms",
         "See [Which mechanism for my problem?](../mechanisms/which.md) for their guarantees.",
-        "mechanisms.network.eta.safe_eta",
+        "mechanisms.goods.* mechanisms.network.eta.safe_eta",
     ),
     "protocols": (
         "Protocols",

@@ -14,6 +14,8 @@ from vicinal.topologies._sections.merging import join
 if TYPE_CHECKING:
     from pathlib import Path
 
+_MECHANISM_KEYS_WITH_CODE = ("f", "contract")  # of fair sharing, and of private and public goods
+
 
 def arguments_to_sections(
     arguments: Mapping[str, Any], nodes: Mapping[str, Hashable] | None, function_kind: str | None
@@ -55,9 +57,10 @@ def arguments_to_sections(
     if (world := arguments.get("world")) is not None:
         translated["world"] = _import_path_of_argument("world", world)
         import_paths.append(translated["world"])
-    if callable(function := (translated["mechanism"] or {}).get("f")):  # as in fair sharing
-        import_paths.append(_import_path_of_argument("f", function))
-        translated["mechanism"] = {**translated["mechanism"], "f": import_paths[-1]}
+    for key in _MECHANISM_KEYS_WITH_CODE:
+        if callable(code := (translated["mechanism"] or {}).get(key)):
+            import_paths.append(_import_path_of_argument(key, code))
+            translated["mechanism"] = {**translated["mechanism"], key: import_paths[-1]}
     return translated, _find_folders(import_paths)
 
 

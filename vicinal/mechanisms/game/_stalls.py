@@ -29,7 +29,7 @@ def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | N
 
     All agents compute the same number. It is None if the user set a limit or no geometric rate is proved.
     """
-    if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
+    if rules["stopping"].get("max_rounds") is not None or not bound < 1.0 or "contract" in rules:
         return None
     # Allow ten extra rounds per hop of the network's diameter, for two reasons. First, the agents need time
     # to agree to stop. Second, on a tree the residual can be 2^diameter times the error in the convergence

@@ -91,5 +91,7 @@ def play_with_stopping_rule(
     # Play has stalled, so run one last round to get a result. In this round, a dummy protocol replaces the
     # stopping rule. The dummy takes no snapshots, so a restarted agent never resumes from this round.
     result: PlayResult = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
-    reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
+    reason = f"best responses made no progress in {window} rounds"
+    if "contract" not in rules:
+        reason += '; try mechanism.solver = "auto"'
     return replace(result, satisfied=False, stalled=reason)

@@ -38,6 +38,11 @@ if TYPE_CHECKING:
 class PublicGoods(Proxies):
     """One agent's allocation rule, tax rule and best response for a public good.
 
+    To study a variant, override some methods in a subclass, and pass it to ``public-goods`` as
+    ``rules={"contract": MyVariant}``. The tax is ``bill`` plus ``anchor`` plus the penalty ``squares``. If
+    your change moves an agent's best response, override ``demand`` too. A ``view`` has ``demands``, the sum
+    of the others' demands, and ``own``, a neighbour's copy of this agent's.
+
     Args:
         routes: distances and next hops.
         neighbours: its in-neighbours in ascending order.

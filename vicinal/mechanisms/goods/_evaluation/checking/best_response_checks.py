@@ -8,7 +8,7 @@ import numpy as np
 
 from vicinal._base.spelling import format_count
 from vicinal.errors import UserError
-from vicinal.interface.checks import DEVIATION, NASH, Check, measured, unchecked
+from vicinal.interface.checks import DEVIATION, NASH, Check, inapplicable, measured, unchecked
 from vicinal.mechanisms.goods._evaluation.checking import reported_outcomes
 from vicinal.mechanisms.goods._evaluation.checking.contraction_rate import check_contraction_rate
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import STEP_SIZES, find_best_deviation
@@ -49,6 +49,11 @@ class BestResponseChecks(OutcomeChecks):
         )
 
     def check_messages(self) -> Iterator[Check]:
+        if "contract" in self.rules:  # the run's own checks search for deviations
+            yield inapplicable(
+                NASH, "the thesis has the equilibrium in closed form only for its own contract"
+            )
+            return
         yield check_contraction_rate(self.run, self.rebuilt, self.messages)
         yield self.check_equilibrium()
         yield self.check_deviations()
