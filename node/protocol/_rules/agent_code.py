@@ -9,7 +9,7 @@ from vicinal.node.protocol._rules.world import find_world
 
 def list_agent_code(rules: Mapping[str, Any], private_inputs: Iterable[object]) -> list[str]:
     """Return ``module:name`` for each function or class of the user's that agents run."""
-    paths = [rules.get(key) for key in ("function", "class", "life")]
+    paths = [rules.get(key) for key in ("function", "class", "life", "contract")]
     paths.append(rules["world"] if find_world(rules) else None)
     learning = rules.get("learning")
     paths.append(learning.get("dynamics") if isinstance(learning, dict) else learning)
