@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 import vicinal
-from vicinal.agents import linearizable
+from vicinal.agents import Register, linearizable
 
 graph = [(0, 1)]
 always = []
@@ -40,6 +40,10 @@ class Service:
     @staticmethod
     def is_small(net):
         return False
+
+
+class Cell(Register):
+    """A model that inherits its arguments and its ``repr``, as ``KeyValue`` does."""
 
 
 class Constant:
@@ -84,6 +88,8 @@ def fail(arguments):
         {"always": [partial(is_small, limit=-1)]},
         {"always": [is_small, strict]},
         {"graph": larger},
+        {"always": [], "eventually": [linearizable(Cell())]},
+        {"always": [], "eventually": [linearizable(Register(initial=3), limit=50)]},
     ],
 )
 def test_what_the_caller_can_name_is_reproduced(arguments):

@@ -16,7 +16,8 @@ import networkx as nx
 import numpy as np
 
 from vicinal._explore.scheduling.call_sites import list_user_scopes
-from vicinal.node._async.linearizability import Linearizable
+from vicinal.node._async.linearizability import DEFAULT_LIMIT, Linearizable
+from vicinal.node._user_code.source_files import is_bundled
 
 if TYPE_CHECKING:
     from vicinal.node._async.conditions import Condition
@@ -87,6 +88,8 @@ class CallerNames:
         elif inspect.ismethod(value) and getattr(value.__self__, value.__name__, None) == value:
             owner = self._quote(value.__self__)
             source = f"{owner}.{value.__name__}" if owner else ""
+        elif isinstance(value, Linearizable):
+            source = self._quote_linearizable(value)
         elif self._owns_its_name(value):
             source = value.__name__
         return source or self._find_variable(value)
@@ -99,9 +102,24 @@ class CallerNames:
         arguments += [f"{name}={source}" for name, source in keywords.items()]
         return f"{self._find_variable(functools.partial) or 'functools.partial'}({', '.join(arguments)})"
 
+    def _quote_linearizable(self, condition: Linearizable) -> str:
+        function, [model], options = condition._describe_call()
+        source = self._find_variable(model)
+        if not source and condition._is_named_in_full():
+            kind = type(model)
+            call = "()" if repr(model).startswith("<") else repr(model).removeprefix(kind.__qualname__)
+            source = self._name_export(kind) + call if call.startswith("(") else call
+        limit = "" if options["limit"] == DEFAULT_LIMIT else f", limit={options['limit']}"
+        return source and f"{self._name_export(function)}({source}{limit})"
+
+    def _name_export(self, value: Any) -> str:
+        """Return the caller's name for a class or function, which may be one of ``vicinal.agents``."""
+        module = "vicinal.agents." if is_bundled(value) else ""
+        return self._find_variable(value) or f"{module}{value.__name__}"
+
     def _owns_its_name(self, function: object) -> bool:
         if not (inspect.isfunction(function) or inspect.isclass(function)):
-            return isinstance(function, Linearizable) and function._is_named_in_full()
+            return False
         name = function.__name__
         is_defined = getattr(inspect.getmodule(function), name, None) is function
         is_defined = is_defined or any(scope.get(name) is function for scope in self._scopes)
