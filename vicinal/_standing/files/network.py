@@ -56,7 +56,9 @@ if TYPE_CHECKING:
 _NETWORK_ONLY_KEYS = ("decisions", "fallback", "keys", "revision", "series", "turns")
 _REFUSED_KEYS = {
     "utilities": PRIVATE_KEY_MESSAGE,
-    "recovery": "no such table: members continue without a silent neighbour after decisions.grace",
+    "recovery": "no such table: with [fallback], members continue without a silent neighbour after "
+    "decisions.grace, and without it, a decision needs all members. For an average of whoever is present, "
+    "use vicinal.agents.live_average",
     "faults": "no such table: faults are injected only into single runs",
     "units": "no such table: only the output of single runs shows units",
     "record": "no such table: each member records its decisions in its ledger",
@@ -219,7 +221,7 @@ def parse_network(
     with scenario.as_scenario_errors(path, data, origins):
         if not is_stored:
             refuse_first_defaults(data.get("defaults"))
-        _refuse_async_agents(data, path.parent)
+        _refuse_agent_functions(data, path.parent)
         for key, expected in _REFUSED_KEYS.items():
             if key in data:
                 raise invalid(key, "given", expected)
@@ -274,16 +276,24 @@ def parse_network(
     return NetworkFile(path, apply_series(config, series), revision, adapter, awaits_keys=key_table == {})
 
 
-def _refuse_async_agents(tables: Mapping[str, object], folder: Path) -> None:
+def _refuse_agent_functions(tables: Mapping[str, object], folder: Path) -> None:
     section = tables.get("mechanism")
     if not isinstance(section, dict):
         return
     completed: dict[str, Any] = {**tables, "mechanism": dict(section), "synchrony": {}}
     name_mechanism_after_function(completed, folder)
-    if plugins.names_async_agents(completed["mechanism"].get("name")):
-        key = "name" if "name" in section else "agent"
+    name = completed["mechanism"].get("name")
+    if plugins.names_async_agents(name):
         expected = "a mechanism, because async agents make no repeated decision; use vicinal compose"
-        raise invalid(f"mechanism.{key}", format_got(section.get(key)), expected)
+    elif name == "protocol":
+        expected = (
+            "a mechanism, because a protocol function declares no outcome to decide on; wrap it in a "
+            "DirectMechanism, or run it once with vicinal deploy machines"
+        )
+    else:
+        return
+    key = "name" if "name" in section else "agent"
+    raise invalid(f"mechanism.{key}", format_got(section.get(key)), expected)
 
 
 def _read_decisions(table: object) -> _DecisionsSection:
