@@ -5,7 +5,7 @@ import contextlib
 import json
 import os
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
@@ -141,10 +141,11 @@ class RecorderProcess:
                 f"the recorder is not ready after {READY_TIMEOUT:g} s; the run continues without it for now"
             )
 
-    async def stop(self, *, agents_have_begun: bool = True) -> None:
+    async def stop(self, *, agents_have_begun: bool = True, killed: Collection[str] = ()) -> None:
         """Flush and stop the recorder. This is safe to call twice and safe to cancel.
 
-        If the run ends before its agents have begun, their batches do not count as missing.
+        If the run ends before its agents have begun, their batches do not count as missing. Nor do those of
+        the agents that were ``killed`` on request: the result lists them as dead, with the time.
         """
         if self._process is None or self._task is None:
             return
@@ -170,7 +171,8 @@ class RecorderProcess:
         self._process = None
         if self._closed is None:
             return
-        if agents_have_begun and (missing := self._closed.get("missing")):
+        missing = [agent for agent in self._closed.get("missing", ()) if agent not in killed]
+        if agents_have_begun and missing:
             names = format_name_list(missing)
             text = f"the record is incomplete: the last batch of {names} did not arrive"
             self._warn(Notice("incomplete-record", text, case="lost-rows"))
