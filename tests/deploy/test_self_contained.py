@@ -154,8 +154,28 @@ def test_edits_that_need_a_new_project_are_refused(project, file, old, new, erro
 def test_unsupported_options_are_refused(tmp_path, capsys):
     assert generate(tmp_path, "--guest", "password") == 2
     assert "does not support --guest or" in capsys.readouterr().err
-    assert entry_point.main(["compose", str(TREE), "--out", str(tmp_path), "--self-contained"]) == 2
+    outside = [
+        "compose",
+        str(tmp_path / "scenario.toml"),
+        "--out",
+        str(tmp_path / "demo"),
+        "--self-contained",
+    ]
+    assert entry_point.main(outside) == 2
     assert "copy it and its files there" in capsys.readouterr().err
+
+
+def test_a_bundled_scenario_is_copied_into_the_project_and_an_edited_copy_is_kept(tmp_path, capsys):
+    out = tmp_path / "demo"
+    options = ["--out", str(out), "--self-contained"]
+    assert entry_point.main(["compose", "gossip-pairwise-6", *options]) == 0
+    assert "part.json" in start(out)["agent-a00-secrets"]
+    copy = out / "gossip-pairwise-6.toml"
+    copy.write_text(edited := f"# mine\n{copy.read_text()}")
+    assert entry_point.main(["compose", "gossip-pairwise-6", *options]) == 2
+    assert "name this file instead" in capsys.readouterr().err
+    assert entry_point.main(["compose", str(copy), *options]) == 0
+    assert copy.read_text() == edited
 
 
 @pytest.mark.extended("builds a wheel twice")

@@ -40,6 +40,7 @@ from vicinal.node._user_code.source_files import is_bundled
 from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner._launch.hosts.host_groups import warn_of_fallback
 from vicinal.runner._launch.hosts.placement import require_host_count
+from vicinal.topologies.catalog import SCENARIO_FOLDER
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -172,7 +173,7 @@ def write_self_contained_project(
     loaded: LoadedScenario, options: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
 ) -> DeploymentPlan:
     """Write a Compose project that generates its own secrets in a setup container. That container loads
-    the scenario file again, applying ``overrides`` and ``seed``.
+    the scenario file again, applying ``overrides`` and ``seed``. A bundled scenario is copied into it.
 
     Raises:
         UserError: if the project cannot be written, or needs a feature that such projects lack.
@@ -189,11 +190,20 @@ def write_self_contained_project(
             python="broker-kill faults; leave those out, or use vicinal.run",
         )
         raise UserError(f"a project to hand out does not support {refused}")
-    if not loaded.path.resolve().is_relative_to(out.resolve()):
+    path = loaded.path.resolve()
+    is_example = path.parent == SCENARIO_FOLDER.resolve()
+    if is_example:
+        path = out.resolve() / path.name
+        if path.exists() and path.read_bytes() != loaded.path.read_bytes():
+            edited = out / path.name
+            raise UserError(
+                f"{edited}: differs from the bundled scenario; name this file instead, or delete it"
+            )
+    if not path.is_relative_to(out.resolve()):
         raise UserError(f"--self-contained: {loaded.path} is outside {out}; copy it and its files there")
     if (out / setup_settings.SETUP_FILE).exists() and not _is_self_contained(out):
         raise foreign_file_error(out / setup_settings.SETUP_FILE, "compose")
-    scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
+    scenario = path.relative_to(out.resolve()).as_posix()
     layout = setup_settings.compose_file_settings(plan)
     given = format_options(options, overrides, seed)
     settings = setup_settings.SetupSettings(
@@ -209,6 +219,9 @@ def write_self_contained_project(
         _refuse_foreign_folders(out)
         build_context.refuse_foreign_context(out, context)
         _warn_of_dropped_options(out, given, warn)
+        if is_example:
+            out.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(loaded.path.read_bytes())
         _write_public_files(public_files, out, warn)
         (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8", newline="\n")
         build_context.replace_context(out, context)
