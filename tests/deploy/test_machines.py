@@ -15,11 +15,13 @@ from vicinal import run
 from vicinal._cli.entry_point import main
 from vicinal._deploy.machines.broker_site import parse_host_and_port
 from vicinal._deploy.machines.folders import occupy_folder
+from vicinal._deploy.machines.own_result import describe_own_result
 from vicinal.broker.embedded import find_server
 
 MODULE = """\
 import asyncio
 
+from vicinal._deploy.machines.own_result import describe_own_result
 from vicinal.mechanisms import Say
 
 
@@ -203,6 +205,22 @@ def test_what_cannot_work_is_refused_before_anything_is_written(deploy, out, at,
     assert not out.exists()
 
 
+@pytest.mark.parametrize(
+    ("result", "text"),
+    [
+        ({"value": [170.5000001], "rounds": 9, "satisfied": True}, "value 170.5"),
+        (
+            {"allocation": [1.5, 2.0], "tax": -0.25, "satisfied": False},
+            "allocation [1.5, 2], tax -0.25 (not converged)",
+        ),
+        ({"value": None, "returned": False, "state": {"leader": "a"}}, "state {'leader': 'a'}"),
+        ({"agents": 3, "level": list(range(2000))}, "level [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, ... 2,000 in all]"),
+    ],
+)
+def test_a_machine_words_the_answer_in_its_result(result, text):
+    assert describe_own_result(result) == text
+
+
 def test_start_names_what_is_wrong_with_a_folder(deploy, out, capsys):
     def refusal(folder, *options):
         assert main(["start", str(folder), *options]) == 2
@@ -272,9 +290,11 @@ def test_a_finished_name_is_refused_and_a_new_one_starts_afresh(lab, out):
 @starts_processes
 def test_a_durable_agent_says_that_it_had_finished_the_run_earlier(lab):
     programs = lab("--hosts", "1", "--set", "recovery.durable=round")
-    programs.run()
+    result = programs.run()
     again = programs.start("host-0").finish()
     assert "has only sent its result again; name a new run with --run" in again.out + again.err
+    for agent, value in result["values"].items():
+        assert f"agent {agent}: value {value:.6g}\n" in again.out
 
 
 @pytest.mark.extended("the core runs a function on loopback")

@@ -2,12 +2,14 @@
 
 import asyncio
 import secrets
+import sys
 import time
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from vicinal._deploy.machines.folders import OUTDATED_FOLDER
 from vicinal._deploy.machines.messages import Greeting, Receipt
+from vicinal._deploy.machines.own_result import describe_own_result
 from vicinal.broker import topics
 from vicinal.node._driver.states import GONE
 from vicinal.node._process.standalone import StandaloneHost
@@ -106,6 +108,11 @@ class MachineHost(StandaloneHost):
     def has_results(self) -> bool:
         """Whether all of the folder's agents have computed their results."""
         return len(self._results) == len(self._host.outlets)
+
+    def _queue_result(self, message: dict[str, Any]) -> None:
+        super()._queue_result(message)
+        sys.stdout.write(f"agent {message['agent']}: {describe_own_result(message['result'])}\n")
+        sys.stdout.flush()
 
     def _list_watchers(self) -> list[Coroutine[Any, Any, None]]:
         return [self._greet_after_connecting(), self._wait_for_recorder()]
