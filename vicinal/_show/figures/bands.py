@@ -11,6 +11,7 @@ from vicinal._show.figures.lines import choose_scale, draw_styled_run_line, mark
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.lines import Line2D
 
     from vicinal._show.figures.plotted_run import RunEnding
     from vicinal.interface._run_data.record import Vector
@@ -119,8 +120,11 @@ class BandPainter:
         self._marks: set[str] = set()
         self._counts: set[int] = set()
 
-    def draw(self, axes: Axes, groups: Sequence[Sequence[RunLine]], looks: Sequence[SeriesLook]) -> None:
-        """Draw the groups of one panel."""
+    def draw(
+        self, axes: Axes, groups: Sequence[Sequence[RunLine]], looks: Sequence[SeriesLook]
+    ) -> list[Line2D]:
+        """Draw the groups of one panel, and return the line of each."""
+        middle_lines = []
         ceiling = self._ceiling
         if self._log:
             axes.set_yscale("log")
@@ -131,13 +135,14 @@ class BandPainter:
             self._counts.add(len(lines))
             clipped = [_clip_line(line, floor, ceiling) for line in lines if line.x.size]
             if not clipped:
-                draw_styled_run_line(axes, k, [], np.empty(0), look)  # for the legend
+                middle_lines.append(draw_styled_run_line(axes, k, [], np.empty(0), look))  # for the legend
                 continue
             band = compute_band(clipped, log=self._log)
             _draw_band(axes, band, look, has_edges=has_edges)
             middle = band.median if self._center == "median" else _cut_mean(band, ceiling)
-            draw_styled_run_line(axes, k, band.x, middle, look)
+            middle_lines.append(draw_styled_run_line(axes, k, band.x, middle, look))
             self._marks |= _mark_endings(axes, look.colour, clipped, ceiling)
+        return middle_lines
 
     def describe_bands(self) -> str:
         """Return what the lines and bands that have been drawn show."""

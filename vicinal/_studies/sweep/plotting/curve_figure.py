@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import spell_option
 from vicinal._show.figures.bands import BandPainter, describe_setbacks
-from vicinal._show.figures.canvas import UNNAMED_RUN, label_y_axis
+from vicinal._show.figures.canvas import label_y_axis
 from vicinal._show.figures.convergence import STILL_RUNNING, explain_different_errors, finish_error_bands
 from vicinal._show.figures.figure import note_thinning
 from vicinal._show.figures.horizontal_axis import format_horizontal_axis, is_world_axis
@@ -137,9 +137,8 @@ def _draw_block(
         raise UserError(f"scale log: {name} has negative values; select other metrics, or use auto")
     painter = BandPainter(lines, scale, center, _list_tolerances(rows) if name is None else ())
     for panel, facet, groups in zip(panels, facets, by_facet, strict=True):
-        painter.draw(panel, groups, [series.look for series in facet.series])
-        unnamed = [line for line in panel.lines if str(line.get_label()).startswith(UNNAMED_RUN)]
-        for line, series in zip(unnamed, facet.series, strict=True):
+        drawn = painter.draw(panel, groups, [series.look for series in facet.series])
+        for line, series in zip(drawn, facet.series, strict=True):
             set_legend_label(line, series.label)
     return painter
 
