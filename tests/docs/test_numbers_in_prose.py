@@ -15,7 +15,6 @@ import vicinal
 from tests.docs.blocks import DOCS
 from vicinal._results.record.run_files.stored_code import load_for_display
 from vicinal.errors import RunFailed
-from vicinal.topologies.model import StoppingSection
 
 PAIR = [(0, 1)]
 NEIGHBOURS = [("anna", "ben"), ("ben", "carl"), ("carl", "dora")]
@@ -83,16 +82,16 @@ def test_a_stated_tolerance_of_a_mean_is_absolute():
     assert "each agent ends within 0.1 of the mean" in read("mechanisms/accuracy.md")
 
 
-@pytest.mark.parametrize(("tolerance", "passes"), [(1e-7, False), (1e-6, True), (1e-4, False)])
-def test_trimmed_takes_a_stated_default_tolerance_as_relative(tolerance, passes):
+@pytest.mark.parametrize(("tolerance", "passes"), [(None, True), (1e-6, False), (1e-4, False), (0.01, True)])
+def test_trimmed_takes_every_stated_tolerance_as_absolute(tolerance, passes):
     result = run(
         nx.path_graph(3),
         {"name": "consensus", "primitive": "trimmed", "f": 0},
         private={0: 0, 1: 0, 2: 10_000},
-        overrides={"stopping.max_rounds": 21, "stopping.tolerance": tolerance},
+        overrides={"stopping.max_rounds": 21} | ({"stopping.tolerance": tolerance} if tolerance else {}),
     )
     assert (result.passed, "still disagree" in result.verdict) == (passes, not passes)
-    assert f"from 0 to 10,000, a disagreement of {result.spread:.3f}\n" in StoppingSection.__doc__
+    assert 1e-4 < result.spread < 0.01
 
 
 @pytest.mark.parametrize(

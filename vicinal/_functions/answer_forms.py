@@ -35,6 +35,8 @@ def pack_answer(part: Any) -> Any:
         return add_labels(part, part.to_numpy() if is_matrix else pack_answer(show_plain(part)))
     if isinstance(part, float) and math.isnan(part):  # no answer holds one, so it stays to be refused
         return part
+    if is_decimal(part) and part.is_finite():  # its places decide whether it must be met exactly
+        return pack_input(part)
     if _is_compared_by_parts(part):
         return pack_answer(show_plain(part))
     if isinstance(part, Mapping):
@@ -44,6 +46,29 @@ def pack_answer(part: Any) -> Any:
     if isinstance(part, list | tuple | range):
         return [*part] if are_plain_scalars(part) else [*map(pack_answer, part)]
     return pack_input(part)
+
+
+def is_decimal(value: object) -> bool:
+    """Return whether a value is a ``Decimal``, without importing its module."""
+    return type(value) is getattr(sys.modules.get("decimal"), "Decimal", None)
+
+
+def replace_decimals(value: Any) -> Any:
+    """Return a number, or nested lists of them, with floats for the decimals."""
+    if isinstance(value, _SEQUENCES) and not are_plain_scalars(value):
+        return [*map(replace_decimals, value)]
+    return show_plain(value) if is_decimal(value) else value
+
+
+def list_numbers(value: Any) -> Iterator[Any]:
+    """Yield the numbers of a value that stands for an array, row by row. Decimals keep their type."""
+    if is_decimal(value):
+        yield value
+    elif isinstance(value := _to_containers(value), _SEQUENCES + _SETS):
+        for part in sort_members(value) if isinstance(value, _SETS) else value:
+            yield from list_numbers(part)
+    else:
+        yield value
 
 
 def _is_compared_by_parts(value: Any) -> bool:
@@ -112,14 +137,21 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
     return abs(returned - target), text
 
 
-def pair_numbers(returned: Any, target: Any, place: str = "") -> Iterator[tuple[str, float, float]]:
-    """Yield the place, the returned and the expected value of each finite number in matching values."""
-    returned, target = _to_containers(returned, target), _to_containers(target, returned)
-    if (pairs := _pair_parts(returned, target, place)) is not None:
-        for key, x, y in pairs:
-            yield from pair_numbers(x, y, f"{place}[{key!r}]")
-    elif isinstance(target, int | float) and abs(target) <= sys.float_info.max:
-        yield place, float(returned), float(target)
+def pair_leaves(returned: Any, target: Any, place: str = "") -> Iterator[tuple[str, Any, Any]]:
+    """Yield the place, the returned and the expected part of each single value in matching values."""
+    if not (is_decimal(returned) and is_decimal(target)):
+        returned, target = _to_containers(returned, target), _to_containers(target, returned)
+    if (pairs := _pair_parts(returned, target, place)) is None:
+        yield place, returned, target
+    for key, x, y in pairs or ():
+        yield from pair_leaves(x, y, f"{place}[{key!r}]")
+
+
+def pair_numbers(returned: Any, target: Any) -> Iterator[tuple[str, float, float]]:
+    """Do as ``pair_leaves`` for the finite numbers, as floats."""
+    for place, x, y in pair_leaves(returned, target):
+        if isinstance(y := replace_decimals(y), int | float) and abs(y) <= sys.float_info.max:
+            yield place, float(x), float(y)
 
 
 def _to_containers(value: Any, other: Any = None) -> Any:
@@ -171,5 +203,6 @@ def _rank_member(member: Any) -> tuple[int, Any]:
 
 
 def measure_largest_float(value: Any) -> float:
-    """Return the largest absolute finite float in a value, or 0."""
-    return max((abs(x) for x in list_leaves(value) if isinstance(x, float) and math.isfinite(x)), default=0.0)
+    """Return the largest absolute finite float or decimal in a value, or 0."""
+    leaves = map(replace_decimals, list_leaves(value))
+    return max((abs(x) for x in leaves if isinstance(x, float) and math.isfinite(x)), default=0.0)

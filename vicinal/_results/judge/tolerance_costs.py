@@ -37,6 +37,8 @@ def add_costs_to_tolerance(
     comparison = EstimateComparison.of_result(numbers)
     if comparison is None or numbers["error"] is None or numbers["error"] > numbers["tolerance"]:
         return
+    if "mismatch" in numbers:
+        return
     rounds = numbers["rounds_to_tolerance"]
     if rounds is not None and (costs := costs or read_total_costs(directory)) is not None:
         numbers["bytes_to_tolerance"] = int(costs.sent_until(np.array([rounds - 1]))[1][0])

@@ -65,7 +65,7 @@ def describe_disagreement(
     size = max(-low, high)
     width = problem.maximum[0] - problem.minimum[0]
     stated = rules["stopping"]["tolerance"]
-    is_absolute = stated != DEFAULT_TOLERANCE  # the rules do not say whether the user has set it
+    is_absolute = rules["stopping"].get("absolute", False)
     tolerance = Tolerance(stated, stated, stated_scale=1.0 if is_absolute else None)
     # The range includes the outliers that are trimmed, so it must not hide the others' differences.
     quiet = compute_quiet_error(size, tolerance, rounding=0.0, noise=allow_error_of_mean(width))
