@@ -59,7 +59,7 @@ class SpotCheck:
 
         def profile(frame: FrameType, event: str, function: Any) -> None:
             if event == "c_call" and function.__name__ in names:
-                self._examine_call(function)
+                self._examine_call(function, frame)
 
         self._profile = profile
 
@@ -91,15 +91,13 @@ class SpotCheck:
         check_conditions()
         sys.setprofile(self._profile)
 
-    def _examine_call(self, function: Any) -> None:
+    def _examine_call(self, function: Any, frame: FrameType) -> None:
         if function.__name__ in _SQL_HOOK_NAMES:
             self._setup.noticed.add(_HAS_SQL_HOOK)
         elif function.__name__ in _FILE_NAMES:
             if _writes_file(function, may_query=_HAS_SQL_HOOK not in self._setup.noticed):
-                if isinstance(owner := function.__self__, io.IOBase) and not is_called_through(
-                    EXEMPT_PACKAGES
-                ):
-                    self._setup.files.add(getattr(owner, "name"))  # noqa: B009 - each kind of file has its own
+                if not is_called_through(EXEMPT_PACKAGES):
+                    self._note_file(function.__self__, frame)
                 self._notice(
                     "files",
                     "writes a file",
@@ -113,6 +111,12 @@ class SpotCheck:
                 "The simulation does not control that, so a deadline may never come, or a failure not "
                 "replay. Use node.time() and node.random",
             )
+
+    def _note_file(self, owner: Any, frame: FrameType) -> None:
+        if isinstance(owner, io.IOBase):
+            self._setup.files.add(getattr(owner, "name", None), getattr(owner, "mode", "w"))
+        elif frame.f_code.co_qualname == "Path.touch":
+            self._setup.files.add(frame.f_locals["self"])
 
     def _notice(self, subject: str, action: str, advice: str) -> None:
         if subject in self._setup.noticed or RAN_PROGRAM in self._setup.noticed:
