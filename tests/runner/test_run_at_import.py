@@ -79,7 +79,10 @@ def test_a_scenario_that_names_such_a_module_is_a_users_mistake(write_module, tm
             marks=pytest.mark.processes,
         ),
         pytest.param(
-            "if os.getcwd() != '/':\n    works = vicinal.run(pair, plot=False, **problem).values['a'] == 8",
+            "if 'HAS_RUN' not in os.environ:\n"
+            "    os.environ['HAS_RUN'] = '1'\n"
+            "    works = vicinal.run(pair, plot=False, **problem).values['a'] == 8\n"
+            "    del os.environ['HAS_RUN']",
             id="processes with another guard",
             marks=pytest.mark.processes,
         ),

@@ -25,8 +25,8 @@ _REFERENCE = "in processes"
 _PROCESS_OPTIONS = ("broker", "ca", "cert", "key")
 _MAX_SHOWN_CHARS = 200
 _CAUSES = (
-    "Common causes are the order of a set, state in a module, an unseeded generator, the clock, a file with "
-    "a relative path, and rounding with synchrony.exact = false."
+    "Common causes are the order of a set, state in a module, an unseeded generator, the clock, a file that "
+    "agents write, and rounding with synchrony.exact = false."
 )
 
 

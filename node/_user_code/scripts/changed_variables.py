@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
+from vicinal.node._user_code.cached_results import list_literal_calls, repeat_calls
 from vicinal.node._user_code.scripts.comparison import digest_object
 from vicinal.node._user_code.scripts.sources import list_names_in_targets
 
@@ -29,26 +30,34 @@ def list_changed_variables(variables: Collection[ModuleVariable]) -> list[Module
 
 def list_unlike_import(suspects: list[ModuleVariable]) -> list[ModuleVariable]:
     """Return the variables to which a new import gives another value, or all if that import fails."""
-    if not suspects or (imported := _digest_in_new_process(suspects)) is None:
+    calls = [list_literal_calls(vars(sys.modules[module]).get(name)) for module, name in suspects]
+    if not suspects or (imported := _digest_in_new_process(suspects, calls)) is None:
         return suspects
-    live = _digest_variables(suspects)
+    live = _digest_variables(suspects, calls)
     return [x for x, here, there in zip(suspects, live, imported, strict=True) if not here or here != there]
 
 
-def _digest_variables(variables: Iterable[ModuleVariable]) -> list[str | None]:
-    """Return the digest of each value, or None if it is missing or nested too deeply."""
+def _digest_variables(variables: Iterable[ModuleVariable], calls: Iterable[list[str]]) -> list[str | None]:
+    """Return the digest of each value, or None if it is missing or nested too deeply.
+
+    Args:
+        calls: for each variable, the result of ``list_literal_calls`` in the program.
+    """
     digests: list[str | None] = []
-    for module, name in variables:
+    for (module, name), texts in zip(variables, calls, strict=True):
         scope = vars(importlib.import_module(module))
         try:
-            digests.append(digest_object(scope[name]) if name in scope else None)
+            value = [scope[name], *repeat_calls(scope[name], texts)] if name in scope else None
+            digests.append(None if value is None else digest_object(value))
         except RecursionError:
             digests.append(None)
     return digests
 
 
-def _digest_in_new_process(variables: Sequence[ModuleVariable]) -> list[str | None] | None:
-    request = {"path": [*map(str, sys.path)], "arguments": sys.argv, "variables": variables}
+def _digest_in_new_process(
+    variables: Sequence[ModuleVariable], calls: Sequence[list[str]]
+) -> list[str | None] | None:
+    request = {"path": [*map(str, sys.path)], "arguments": sys.argv, "variables": variables, "calls": calls}
     optimisation = ["-O"] * sys.flags.optimize  # it changes the bytecode
     with tempfile.TemporaryDirectory() as folder:
         answer = Path(folder, "answer.json")
@@ -61,7 +70,7 @@ def _answer_request(answer: Path) -> None:
     request = json.load(sys.stdin)
     sys.path[:] = request["path"]
     sys.argv[:] = request["arguments"]
-    answer.write_text(json.dumps(_digest_variables(request["variables"])))
+    answer.write_text(json.dumps(_digest_variables(request["variables"], request["calls"])))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ from typing import Any
 
 import numpy as np
 
+from vicinal.node._user_code.shared_state.contents import list_member_attributes
 from vicinal.node._user_code.shared_state.variables import read_cell
 from vicinal.node._user_code.source_files import is_users_module
 
@@ -140,7 +141,7 @@ def _list_instance_parts(value: Any) -> Iterable[object]:
     if isinstance(value, logging.Logger | io.IOBase):  # each process has its own
         return ()
     if isinstance(value, Enum):
-        return kind, value.name, value.value
+        return kind, value.name, value.value, [x for x in list_member_attributes(kind) if x[0] == value.name]
     if kind is np.ndarray:
         return value.dtype.str, value.shape, value.tolist() if value.dtype.hasobject else value.tobytes()
     if issubclass(kind, getattr(sys.modules.get("networkx"), "Graph", ())):  # it caches its views

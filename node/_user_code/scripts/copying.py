@@ -53,7 +53,7 @@ def copy_script_code(
         return None
     from vicinal.node._user_code.scripts.shared_parts import find_shared_parts
 
-    shared = find_shared_parts(code, sends_module_values=bool(values_of))
+    shared = find_shared_parts(code, entry_points, sends_module_values=bool(values_of))
     return copy_value(objects, entry_points, tables, shared)
 
 

@@ -1,4 +1,4 @@
-"""cloudpickle with corrections for file names, global generators, caches, closures, submodules and hints.
+"""cloudpickle with corrections for file names, global generators, caches, enums, closures and hints.
 
 Add others only for constructs of the language: whatever else it cannot copy belongs in a module.
 
@@ -12,8 +12,10 @@ import itertools
 import marshal
 import pickle
 import random
+import sys
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from enum import Enum, EnumType
 from functools import partial, partialmethod
 from types import CellType, CodeType, FunctionType, ModuleType
 from typing import (
@@ -24,6 +26,7 @@ from typing import (
     ParamSpecKwargs,
     TypeAliasType,
     TypeVarTuple,
+    cast,
     override,
 )
 
@@ -31,6 +34,15 @@ import cloudpickle
 import numpy as np
 from cloudpickle.cloudpickle import _find_imported_submodules
 
+from vicinal.node._user_code.cached_results import (
+    SentResult,
+    digest_result,
+    find_cached_function,
+    list_cached_settings,
+    list_unused_results,
+    receive_results,
+    stand_in_for,
+)
 from vicinal.node._user_code.classes import (
     DECLARED,
     adopt,
@@ -41,7 +53,14 @@ from vicinal.node._user_code.classes import (
 )
 from vicinal.node._user_code.nested_code import list_nested_code
 from vicinal.node._user_code.own_variables.copies import read_count
-from vicinal.node._user_code.script_copy import PYTHON_VERSION, ScriptCopy, add_empty_cache
+from vicinal.node._user_code.own_variables.generators import list_generators
+from vicinal.node._user_code.script_copy import (
+    PYTHON_VERSION,
+    ScriptCopy,
+    add_empty_cache,
+    import_definition,
+    set_member_attributes,
+)
 from vicinal.node._user_code.scripts.code_names import list_possible_imports
 from vicinal.node._user_code.scripts.deferred_hints import (
     copy_with_evaluated_hints,
@@ -49,11 +68,14 @@ from vicinal.node._user_code.scripts.deferred_hints import (
     has_deferred_hints,
 )
 from vicinal.node._user_code.scripts.shared_parts import Call, SharedParts
+from vicinal.node._user_code.shared_state.contents import list_member_attributes
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, read_cell
-from vicinal.node._user_code.source_files import find_cell_label
+from vicinal.node._user_code.source_files import find_cell_label, is_users_module
 from vicinal.node._user_code.type_aliases import reduce_alias
 
 MAX_COPY_BYTES = 32 * 2**20  # a plain choice; the runner holds a start message of this size for every host
+# Every process gets the results of a cache, although they are usually those that it would compute itself.
+_MAX_CACHE_BYTES = 2**20
 
 
 class NotCopyable(Exception):
@@ -110,12 +132,7 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
         self._classes: list[type] = []
         self._files: set[str] = set()
         self._new_cells = defaultdict[int, CellType](CellType)  # by the id of the original
-        self._global_draws = {
-            id(getattr(module, name)): (module, name)
-            for module in (random, np.random)
-            for name in module.__all__
-            if not isinstance(getattr(module, name), type)
-        }
+        self._global_draws = _find_global_draws()
 
     def make_copy(self, value: object, input_tables: Iterable[object] = ()) -> ScriptCopy:
         """Return a copy of a value, or raise ``NotCopyable``. It must not reach one of ``input_tables``."""
@@ -148,11 +165,11 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             self._files.add(part.co_filename)
             return marshal.loads, (marshal.dumps(part),)
         if id(part) in self._global_draws:  # with a copy of the global generator, all agents would draw alike
-            return getattr, self._global_draws[id(part)]
+            return self._global_draws[id(part)]
         if id(part) in self._shared.views:
             return self._shared.views[id(part)]
-        if kind is CACHED_FUNCTION and not _is_importable(part):
-            return add_empty_cache, (part.__wrapped__, part.cache_parameters())
+        if kind is CACHED_FUNCTION and (reduced := self._reduce_cache(part)):
+            return reduced
         if kind is itertools.count:
             return kind, read_count(part)
         if kind is ForwardRef:  # it holds all globals of the script
@@ -176,7 +193,7 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             attributes, _ = reduced[2]
             attributes.pop("__annotations_cache__", None)
             attributes["__annotations__"] = self._choose_class_hints(part)
-        return reduced
+        return _add_member_attributes(part, reduced) if issubclass(kind, EnumType) else reduced
 
     @override
     def _dynamic_function_reduce(self, function: FunctionType) -> Any:
@@ -196,12 +213,43 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             return make_function, (code, Call(vars, (module,)), *arguments), *state
         return reduced
 
+    def _reduce_cache(self, cached: Any) -> tuple[Any, ...] | None:
+        """Return how to rebuild a cached function with the program's results, or None to import it."""
+        is_importable = _is_importable(cached)
+        if is_importable:
+            empty = Call(import_definition, (cached.__module__, cached.__qualname__))
+        else:
+            empty = Call(add_empty_cache, (cached.__wrapped__, cached.cache_parameters()))
+        if not (results := self._choose_results(cached)):
+            return None if is_importable else empty.__reduce__()
+        if is_importable:
+            self._modules.add(cached.__module__)
+        # As its state, the results may refer to the function.
+        return stand_in_for, (empty,), results, None, None, receive_results
+
+    def _choose_results(self, cached: Any) -> list[SentResult]:
+        """Return the settings in a user's cache, with a copy of each as far as that is possible."""
+        if find_cached_function(cached) is None:
+            return []
+        results = list_unused_results(cached)
+        room = _MAX_CACHE_BYTES
+        for call, value in list_cached_settings(cached).items():
+            if any(list_generators(value, lambda cls: is_users_module(cls.__module__))):
+                continue  # each process must make its own, or all would draw alike
+            try:
+                room -= len(_TrialPickler(max(room, 1)).make_copy((call, value), self._input_tables).data)
+            except NotCopyable:
+                results.append(SentResult(call, digest_result(value), is_copied=False))
+            else:
+                results.append(SentResult(call, digest_result(value), is_copied=True, value=value))
+        return results
+
     def _choose_class_hints(self, cls: type) -> dict[str, object]:
         """Return the deferred hints of a class, with text in place of each one that cannot be copied."""
         hints = evaluate_hints(cls)
         for name, hint in hints.items():
             try:
-                _HintPickler().make_copy(hint, self._input_tables)
+                _TrialPickler().make_copy(hint, self._input_tables)
             except NotCopyable:
                 hints[name] = repr(hint)
         return hints
@@ -238,11 +286,34 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
         return reduced
 
 
-class _HintPickler(ScriptPickler):
-    """Tries to copy one hint. It leaves out the hints of classes, which may lead back to that one."""
+class _TrialPickler(ScriptPickler):
+    """Tries to copy one hint or cached result. It leaves out all others, which may lead back to that one."""
 
     def _choose_class_hints(self, cls: type) -> dict[str, object]:
         return {}
+
+    def _choose_results(self, cached: Any) -> list[SentResult]:
+        return []
+
+
+def _find_global_draws() -> dict[int, tuple[Any, ...]]:
+    """Return how a process finds its own global generators and their functions, by the address of each."""
+    names = [(module, name) for module in (random, np.random) for name in module.__all__]
+    names += [(random, "_inst"), (np.random.mtrand, "_rand")]  # SciPy's distributions hold the second
+    if hasattr(torch := sys.modules.get("torch"), "default_generator"):
+        names.append((cast("ModuleType", torch), "default_generator"))
+    recipes: dict[int, tuple[Any, ...]] = {
+        id(getattr(*place)): (getattr, place) for place in names if not isinstance(getattr(*place), type)
+    }
+    return recipes | {id(np.random.get_bit_generator()): (np.random.get_bit_generator, ())}
+
+
+def _add_member_attributes(cls: type[Enum], reduced: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Extend cloudpickle's recipe for an enum, which makes the members without calling ``__init__``."""
+    make_class, arguments, (attributes, _), *rest = reduced
+    # cloudpickle ignores the second part of a class's state, which is loaded when the members exist.
+    members = Call(set_member_attributes, (cls, list(list_member_attributes(cls))))
+    return make_class, arguments, (attributes, members), *rest
 
 
 def _list_inner_submodules(code: CodeType, values: list[object]) -> Iterator[ModuleType]:

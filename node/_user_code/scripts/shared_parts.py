@@ -1,6 +1,5 @@
 """Find what the parts of some code share, and would no longer share if each were copied by itself."""
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from types import FunctionType, ModuleType
@@ -13,6 +12,8 @@ from vicinal.node._user_code.own_variables.current_values import list_module_nam
 from vicinal.node._user_code.own_variables.places import Place, Places
 from vicinal.node._user_code.own_variables.variables import find_overlapping_arrays
 from vicinal.node._user_code.script_copy import place_view
+from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.digests import MAX_PARTS
 from vicinal.node._user_code.shared_state.variables import list_mentions
 
 if TYPE_CHECKING:
@@ -45,14 +46,15 @@ class SharedParts:
     views: Mapping[int, tuple[Any, ...]] = field(default_factory=dict)
 
 
-def find_shared_parts(code: AgentCode, *, sends_module_values: bool) -> SharedParts:
+def find_shared_parts(
+    code: AgentCode, entry_points: Iterable[object], *, sends_module_values: bool
+) -> SharedParts:
     """Return the parts of some code. A closure can use its module only if that gets its current values."""
-    values = [value for _, value in code.list_values()]
-    overlapping = find_overlapping_arrays(values)
-    groups = defaultdict[int, list[Any]](list)
-    for array in {id(x): x for x in values if id(x) in overlapping}.values():
-        groups[id(_find_owner(array))].append(array)
-    views = {address: recipe for group in groups.values() for address, recipe in _reduce_views(group)}
+    values = {id(x): x for x in (*entry_points, *(value for _, value in code.list_values()))}
+    # The objects of libraries stay closed. pandas shares memory only until one side is changed.
+    parts = (part for x in values.values() for part in list_parts(x, code.is_users_class, MAX_PARTS))
+    groups = _group_overlapping({id(x): x for x in parts if type(x) is np.ndarray and x.size}.values())
+    views = {address: recipe for group in groups for address, recipe in _reduce_views(group)}
     split = list_split_variables(code) if sends_module_values else []
     modules = list_module_namespaces(code) if split else {}
     return SharedParts({x.key[0]: modules[x.key[0]] for x in split}, views)
@@ -96,10 +98,17 @@ def _list_globals(functions: Iterable[FunctionType]) -> set[tuple[int, str]]:
     return {(id(x.__globals__), name) for x in functions for name in list_mentions(x.__code__).globals}
 
 
-def _find_owner(array: Any) -> object:
-    while getattr(array, "base", None) is not None:
-        array = array.base
-    return array
+def _group_overlapping(arrays: Iterable[Any]) -> list[list[Any]]:
+    """Return the groups of several arrays whose ranges of memory overlap."""
+    groups: list[list[Any]] = []
+    reached = 0
+    for array in sorted(arrays, key=byte_bounds):
+        start, end = byte_bounds(array)
+        if start >= reached:
+            groups.append([])
+        groups[-1].append(array)
+        reached = max(reached, end)
+    return [group for group in groups if len(group) > 1]
 
 
 def _reduce_views(arrays: Collection[Any]) -> Iterator[tuple[int, tuple[Any, ...]]]:

@@ -6,7 +6,7 @@ Nothing here calls the user's code, not even an overridden ``__iter__``, so look
 import functools
 import itertools
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from types import MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
@@ -70,6 +70,15 @@ def list_entries(table: dict[Any, Any], limit: int) -> list[tuple[object, object
     if type(table) is defaultdict and table.default_factory in (int, float, list, set, dict):
         return [(key, item) for key, item in entries if type(item) is not table.default_factory or item]
     return entries
+
+
+def list_member_attributes(cls: type[Enum]) -> Iterator[tuple[str, str, object]]:
+    """Yield the member, name and value of each attribute that the user has given to an enum's members."""
+    for member_name, member in cls.__members__.items():
+        for name, value in vars(member).items():
+            is_pythons = name.startswith("_") and name.endswith("_")
+            if not is_pythons and type(getattr(cls, name, None)) is not functools.cached_property:
+                yield member_name, name, value
 
 
 def list_attributes(instance: object) -> list[object]:

@@ -29,6 +29,7 @@ _TRIAL_PROGRAM = (
     f"sys.exit({_STARTS_A_RUN} if _try_import(sys.argv[1]) else 0)"
 )
 _is_trial = False
+_has_found_run = False
 
 
 def require_guard_for_thread(loaded: LoadedScenario) -> None:
@@ -36,7 +37,7 @@ def require_guard_for_thread(loaded: LoadedScenario) -> None:
     if waiting := list_waiting_imports():
         for path in list_scenario_agent_code(loaded):
             if (module := path.partition(":")[0]) in waiting:
-                _end_trial()
+                _end_trial(module)
                 raise UserError(ask_for_guard(module))
 
 
@@ -49,7 +50,6 @@ def require_guard_for_agents(loaded: LoadedScenario, script: ScriptCopy | None) 
         with contextlib.suppress(subprocess.TimeoutExpired):  # a slow import is no proof of a run
             trial = subprocess.run(
                 [sys.executable, "-P", "-c", _TRIAL_PROGRAM, module, *folders],
-                cwd="/",
                 env=build_agent_environment(),
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
@@ -79,17 +79,16 @@ def _list_modules_to_try(scenarios: Iterable[LoadedScenario], script: ScriptCopy
     needed.update(() if script is None else (name.partition(":")[0] for name in script.modules))
     modules = sorted(name for name in waiting if any(f"{n}.".startswith(f"{name}.") for n in needed))
     if modules:
-        _end_trial()
+        _end_trial(modules[0])
     return modules
 
 
-class _RunFound(BaseException):
-    """Ends the import in a trial. An ordinary exception could be taken for a failed run."""
-
-
-def _end_trial() -> None:
+def _end_trial(module: str) -> None:
+    """In a trial, refuse the run, which then leaves no directory. Remember that, in case it is caught."""
+    global _has_found_run
     if _is_trial:
-        raise _RunFound
+        _has_found_run = True
+        raise UserError(ask_for_guard(module))
 
 
 def _try_import(module: str) -> bool:
@@ -99,8 +98,8 @@ def _try_import(module: str) -> bool:
     try:
         with open(os.devnull, "w", encoding="utf-8") as nowhere, contextlib.redirect_stdout(nowhere):
             importlib.import_module(module)
-    except _RunFound:
+    except UserError:  # the run was refused, perhaps because its directory exists already
         return True
     except Exception:
-        return False  # the agents report this error when they import the module
-    return False
+        return _has_found_run  # the agents report any other error when they import the module
+    return _has_found_run

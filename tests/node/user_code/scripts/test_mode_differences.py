@@ -31,18 +31,6 @@ def test_each_agent_has_its_own_attributes_in_a_bound_object(script, protocol):
     assert (result.values, result.notices, main.counter.total) == ({"a": 1, "b": 1}, [], 0)
 
 
-@pytest.mark.processes
-def test_a_run_explains_relative_paths(script):
-    main = script("""
-        def read(config):
-            yield Say(0)
-            open("study.py")
-            yield Say(0)
-    """)
-    with pytest.raises(vicinal.RunFailed, match=r"study\.py.*needs absolute paths"):
-        vicinal.run(PAIR, main.read)
-
-
 @pytest.mark.parametrize(
     ("folder", "read", "file", "advised"),
     [

@@ -7,6 +7,7 @@ so that both import in parallel. This module must therefore import nothing heavy
 
 import contextlib
 import json
+import os
 import socket
 import subprocess
 import sys
@@ -37,6 +38,7 @@ class ForkServer:
         self._host_controls: list[socket.socket] = []
         self._in_flight: dict[int, socket.socket] = {}
         self._environment = launcher.build_agent_environment()
+        self._folder = _find_working_directory()
         self._is_configured = False
         self.control, child_end = socket.socketpair()
         with child_end:
@@ -45,7 +47,6 @@ class ForkServer:
                 # vicinal's package.
                 [sys.executable, "-P", "-m", "vicinal.node", str(child_end.fileno())],
                 pass_fds=[child_end.fileno()],
-                cwd="/",
                 stdin=subprocess.DEVNULL,
                 env=self._environment,
                 # With a new session, Ctrl-C reaches only the runner, which then stops the agent processes.
@@ -54,11 +55,14 @@ class ForkServer:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether the server is still unused and lacks a change of the environment variables.
+        """Whether the server is still unused and lacks a change of the environment or of the folder.
 
-        A module of the user's may set some while the scenario is loaded.
+        A module of the user's may make one while the scenario is loaded.
         """
-        return not self._is_configured and self._environment != launcher.build_agent_environment()
+        if self._is_configured:
+            return False
+        is_elsewhere = self._folder != _find_working_directory()
+        return is_elsewhere or self._environment != launcher.build_agent_environment()
 
     def configure(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
         """Tell the fork server which modules to preload, which folders to remove at exit, and which limit
@@ -114,6 +118,13 @@ class ForkServer:
         if not self._host_controls:
             self.process.kill()
         self.process.wait()
+
+
+def _find_working_directory() -> str | None:
+    try:
+        return os.getcwd()
+    except FileNotFoundError:  # it has been deleted
+        return None
 
 
 def acquire_fork_server() -> ForkServer:

@@ -69,9 +69,12 @@ class Launcher(Protocol):
 
 def build_agent_environment() -> dict[str, str]:
     """Return the environment variables of the agents' processes."""
-    # Hide the user's working directory from agents: it may contain scenario files with all private utilities.
-    environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
-    return environment | ONE_THREAD_ENVIRONMENT
+    environment = os.environ | ONE_THREAD_ENVIRONMENT
+    if "PYTHONPATH" in environment:
+        # Through an empty or relative entry, a file in the working directory could hide a library.
+        entries = environment["PYTHONPATH"].split(os.pathsep)
+        environment["PYTHONPATH"] = os.pathsep.join(filter(os.path.isabs, entries))
+    return environment
 
 
 async def wait_for_exit(process: subprocess.Popen[bytes]) -> int:

@@ -37,7 +37,6 @@ class SpawnLauncher:
         self._server_entrance = _open_entrance()
         self.process = spawn_process(
             {"ticket": self._server_entrance.ticket, "temporary": temporary},
-            cwd="/",
             env=_build_environment(),
             **children.SHIELD_FROM_CTRL_C,
         )
