@@ -12,10 +12,10 @@ from typing import Any
 from vicinal._base.spelling import choose_spelling
 from vicinal.node._user_code.compiled_packages import PACKAGE_COPIES
 from vicinal.node._user_code.given_code import get_given_objects, get_imported_modules
+from vicinal.node._user_code.missing_files import format_relative_path_advice
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX, script_objects
 from vicinal.node._user_code.source_files import (
     ModuleChanged,
-    format_relative_path_advice,
     format_user_error_location,
     is_bundled,
 )

@@ -69,18 +69,6 @@ def test_a_definition_is_bundled_by_its_module_or_import_path():
     assert not any(map(source_files.is_bundled, ["vicinal_extras:x", None]))
 
 
-def test_only_a_path_that_may_be_relative_is_blamed_on_the_root_as_working_directory(monkeypatch, tmp_path):
-    def is_blamed(*arguments):
-        return bool(source_files.format_relative_path_advice(FileNotFoundError(*arguments)))
-
-    monkeypatch.chdir(tmp_path)
-    assert not is_blamed(2, "", "data.csv")
-    monkeypatch.chdir("/")
-    assert is_blamed(2, "", "data.csv")
-    assert is_blamed("data.csv not found")
-    assert not is_blamed(2, "", tmp_path / "data.csv")
-
-
 def copy_of(objects, namespaces=(), labels=()):
     data = cloudpickle.dumps((objects, dict(namespaces)))
     return ScriptCopy(PYTHON_VERSION, base64.b64encode(data).decode(), [], dict(labels))

@@ -12,7 +12,14 @@ from tests.released.stored import run_python
 pytestmark = [pytest.mark.processes, pytest.mark.extended("starts other programs")]
 
 LIBRARY = """
+import functools, random, types
+from dataclasses import dataclass
+
 from vicinal import Say
+
+random.seed(1)
+SALT = random.SystemRandom().random()
+CONFIG = types.SimpleNamespace(step=1, table=None)
 
 SCALE = 1
 OFFSET = 0
@@ -28,6 +35,36 @@ def configure(offset):
 def scale(config):
     yield Say()
     return SCALE * Settings.factor + OFFSET
+
+@dataclass
+class Load:
+    x: float
+
+@functools.cache
+def get_settings():
+    return {"quorum": 2}
+
+def read_config(config):
+    yield Say()
+    return CONFIG.step * get_settings()["quorum"] * config.private.x + random.random()
+
+def look_up(config):
+    yield Say()
+    return CONFIG.table[0]
+
+def draw(config):
+    yield Say()
+    return 1000 * SCALE if config.agent == 1 else random.SystemRandom().random()
+
+def read_salt(config):
+    yield Say()
+    return SALT
+
+async def draw_later(node):
+    return SCALE * random.SystemRandom().random()
+
+async def scale_later(node):
+    return SCALE
 
 def read_x(config):
     yield Say()
@@ -99,6 +136,15 @@ def main():
     run("virtual", count, virtual=True, overrides={"synchrony.tick": 0.25})
     run("unfinished", give_up, lockstep=True)
     run("overflow", overflow, lockstep=True)
+    loads = {1: library.Load(1), 2: library.Load(2)}
+    library.get_settings()["quorum"] = 3
+    run("cached", library.read_config, private=loads, lockstep=True)
+    library.get_settings.cache_clear()
+    library.CONFIG.step = 2
+    run("inside", library.read_config, private=loads, lockstep=True)
+    library.CONFIG.table = [1]
+    run("raises", library.look_up, lockstep=True)
+    run("salted", library.read_salt, lockstep=True)
     library.configure(2)
     run("configured", library.scale, expected=3, lockstep=True)
     library.configure(0)
@@ -110,6 +156,9 @@ def main():
     library.SCALE = 2
     run("assigned", library.scale, expected=2, lockstep=True)
     run("wrong-assigned", library.scale, expected=1, lockstep=True)
+    run("async-assigned", library.scale_later, virtual=True)
+    run("random", library.draw, lockstep=True)
+    run("async-random", library.draw_later, virtual=True)
 
 main()
 """
@@ -138,6 +187,13 @@ def folder(tmp_path_factory):
         ("assigned", [], "outcome", "library.SCALE"),
         ("configured", [], "outcome", "library.OFFSET"),
         ("class-attribute", [], "outcome", "library.Settings.factor"),
+        ("cached", [], "outcome", "library.get_settings"),
+        ("inside", [], "outcome", "library.CONFIG"),
+        ("raises", [], "outcome", "library.CONFIG"),
+        ("async-assigned", [], "outcome", "library.SCALE"),
+        ("random", ["replay"], "outcome", "library.SCALE"),
+        ("async-random", ["replay"], "outcome", "library.SCALE"),
+        ("salted", ["replay"], "outcome", "library.SALT"),
         ("wrong-assigned", ["expected"], "outcome", "library.SCALE"),
     ],
 )

@@ -15,6 +15,7 @@ from vicinal._deploy.machines import folders
 from vicinal._deploy.secrets_folder import SECRETS_FOLDER
 from vicinal.broker.transport import BadCertificate, BrokerError, BrokerRefused
 from vicinal.errors import RunFailed, UserError
+from vicinal.node._user_code.missing_files import note_running_elsewhere
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -41,6 +42,7 @@ def run_agents(folder: Path, name: str, announce: Callable[[str], None]) -> int:
         raise UserError(f"an agent without a runner {NEEDS_POSIX}, because signals control it")
     # NumPy reads these variables when it is imported. With more threads, it would round sums differently.
     os.environ.update(ONE_THREAD_ENVIRONMENT)
+    note_running_elsewhere()
     turns = folders.list_turns(folder, folders.AGENTS_FILE, name)
     with folders.occupy_folder(folder):
         if turns[0].seeds:

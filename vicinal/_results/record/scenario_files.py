@@ -69,9 +69,12 @@ def _write_scenario_files(
         (directory / name).write_bytes(content)
     modules = [sys.modules[name] for name in loaded._bundle.modules if name in sys.modules]
     assigned = list_changed_settings(modules)  # the copies lack these values
-    if loaded._user_code_paths():
+    variables = {}
+    if paths := loaded._user_code_paths():
         from vicinal._results.record.run_files.stored_view import write_initial_view
+        from vicinal.node._user_code.modules.setting_digests import digest_settings
 
+        variables = digest_settings(paths)
         write_initial_view(directory, loaded, live=not (settings.get("virtual") or settings.get("lockstep")))
     write_json(
         directory / "meta.json",
@@ -82,6 +85,7 @@ def _write_scenario_files(
             "hash": loaded.hash,
             **({"code": digest_files(files)} if files else {}),
             **({"assigned": assigned} if assigned else {}),
+            **({"variables": variables} if variables else {}),
             **({"data": loaded._data_digests} if loaded._data_digests else {}),
             **_describe_way_to_secrets(directory, loaded),
             "seed": loaded.spec.seed,

@@ -5,6 +5,7 @@ import pytest
 
 import vicinal
 from vicinal.node._async.agent_function import describe_exception
+from vicinal.node._user_code.missing_files import note_running_elsewhere
 
 PAIR = [("a", "b")]
 COUNTER = """
@@ -32,16 +33,18 @@ def test_each_agent_has_its_own_attributes_in_a_bound_object(script, protocol):
 
 
 @pytest.mark.parametrize(
-    ("folder", "read", "file", "advised"),
+    ("is_elsewhere", "read", "file", "advised"),
     [
-        ("/", open, "absent.csv", True),
-        ("/", np.loadtxt, "absent.csv", True),
-        ("/", open, "/absent.csv", False),
-        (".", open, "absent.csv", False),
+        (True, open, "absent.csv", True),
+        (True, np.loadtxt, "absent.csv", True),
+        (True, open, "/absent.csv", False),
+        (False, open, "absent.csv", False),
     ],
 )
-def test_an_async_agent_gets_advice_on_a_relative_path(monkeypatch, folder, read, file, advised):
-    monkeypatch.chdir(folder)
+def test_an_agent_elsewhere_gets_advice_on_a_relative_path(monkeypatch, is_elsewhere, read, file, advised):
+    monkeypatch.setattr("os.environ", {})
+    if is_elsewhere:
+        note_running_elsewhere()
     with pytest.raises(FileNotFoundError) as caught:
         read(file)
-    assert ("needs absolute paths" in describe_exception(caught.value)) == advised
+    assert ("in the scenario's `include`" in describe_exception(caught.value)) == advised

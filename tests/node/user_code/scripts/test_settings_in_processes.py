@@ -63,7 +63,7 @@ model = Model()
 ALL_SETTINGS = (
     "get_settings().quorum, Settings.instance().quorum, get_table('a', size=1)['size'], "
     "get_table('b', size=1)['size'], Tariff.DAY.price, Tariff.NIGHT.price, model.step(), "
-    "get_guarded()['quorum'], get_generator().random()"
+    "get_guarded()['quorum']"
 )
 in_processes = pytest.mark.extended("starts real processes")
 
@@ -96,11 +96,15 @@ def test_changed_settings_reach_processes(define):
     code.Tariff.DAY.price = 6
     code.model.theta[0] = 7
     code.get_guarded()
-    code.get_generator()
     result = vicinal.run(PAIR, code.agent, plot=False, hosts=2)
     assert result.passed
-    assert result.values[0][:-1] == result.values[1][:-1] == (3, 4, 5, 1, 6, 0.25, [9, 2, 1], 2)
-    assert result.values[0][-1] != result.values[1][-1]
+    assert result.values[0] == result.values[1] == (3, 4, 5, 1, 6, 0.25, [9, 2, 1], 2)
+
+
+def test_a_generator_in_a_cache_is_not_copied(script):
+    main = script(SETTINGS)
+    generator = main.get_generator()
+    assert copy_of("get_generator")().random() != generator.random()
 
 
 @pytest.mark.processes

@@ -15,7 +15,7 @@ from vicinal._results.record.run_files.directory import (
     read_meta,
 )
 from vicinal.errors import UserError
-from vicinal.interface.errors import Invalid, ScenarioError, format_name_list
+from vicinal.interface.errors import Invalid, ScenarioError
 from vicinal.node._user_code.imports import explain_lost_code
 from vicinal.node._user_code.script_objects import find_script_names
 from vicinal.topologies import scenario
@@ -105,14 +105,6 @@ def explain_unloadable_code(directory: Path) -> str | None:
     text = path.read_text("utf-8", "replace") if path.is_file() else ""
     lost = explain_lost_code(*sorted(find_script_names([text])))
     return lost if lost and not names_users_function(read_json_object(path).get("mechanism")) else None
-
-
-def explain_lost_values(directory: Path) -> str | None:
-    """Return why the stored modules of a run may compute otherwise than they did in it, or None."""
-    if not isinstance(assigned := read_meta(directory).get("assigned"), list):
-        return None
-    names = format_name_list(list(map(str, assigned)))
-    return f"the program had changed {names}, and a run stores only the files of modules"
 
 
 def verify_archived_files(directory: Path) -> None:

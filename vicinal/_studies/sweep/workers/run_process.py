@@ -19,6 +19,7 @@ from vicinal._caller.request.notices import log_notice
 from vicinal.errors import UserError
 from vicinal.node._process import ending
 from vicinal.node._user_code.imports import extend_import_path, refresh_import_caches
+from vicinal.node._user_code.missing_files import note_running_elsewhere
 from vicinal.node._user_code.sent_modules import prefer_sent_modules
 
 
@@ -56,6 +57,7 @@ def main() -> int:
     connection, lifeline, folder = sys.argv[1:]
     watchdog = threading.Thread(target=_exit_with_worker, args=(int(lifeline), Path(folder)), daemon=True)
     watchdog.start()
+    note_running_elsewhere()
     try:
         serve_requests(Connection(int(connection)), Path.cwd())
     finally:
