@@ -107,6 +107,11 @@ def test_a_resolved_scenario_of_trimmed_keeps_whether_its_tolerance_is_stated(tm
 
 @pytest.mark.extended("a sweep")
 def test_a_sweep_holds_integers_to_equality_and_keeps_their_distance():
-    problem = {"agent": give_back, "private": [STAMP + 18] * 2, "expected": STAMP, "lockstep": True}
+    problem = {
+        "agent": give_back,
+        "private": dict.fromkeys((0, 1), STAMP + 18),
+        "expected": STAMP,
+        "lockstep": True,
+    }
     table = vicinal.sweep([(0, 1)], **problem)
     assert (list(table["kept"]), list(table["distance"])) == ([False], [pytest.approx(1e-8)])

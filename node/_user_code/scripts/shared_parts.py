@@ -8,12 +8,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.lib.array_utils import byte_bounds
 
+from vicinal.node._user_code.overlapping_arrays import group_overlapping, list_arrays
 from vicinal.node._user_code.own_variables.current_values import list_module_namespaces
 from vicinal.node._user_code.own_variables.places import Place, Places
-from vicinal.node._user_code.own_variables.variables import find_overlapping_arrays
 from vicinal.node._user_code.script_copy import place_view
-from vicinal.node._user_code.shared_state.contents import list_parts
-from vicinal.node._user_code.shared_state.digests import MAX_PARTS
 from vicinal.node._user_code.shared_state.variables import list_mentions
 
 if TYPE_CHECKING:
@@ -51,9 +49,9 @@ def find_shared_parts(
 ) -> SharedParts:
     """Return the parts of some code. A closure can use its module only if that gets its current values."""
     values = {id(x): x for x in (*entry_points, *(value for _, value in code.list_values()))}
-    # The objects of libraries stay closed. pandas shares memory only until one side is changed.
-    parts = (part for x in values.values() for part in list_parts(x, code.is_users_class, MAX_PARTS))
-    groups = _group_overlapping({id(x): x for x in parts if type(x) is np.ndarray and x.size}.values())
+    groups = group_overlapping(
+        x for value in values.values() for x in list_arrays(value, code.is_users_class)
+    )
     views = {address: recipe for group in groups for address, recipe in _reduce_views(group)}
     split = list_split_variables(code) if sends_module_values else []
     modules = list_module_namespaces(code) if split else {}
@@ -83,7 +81,7 @@ def is_changed_through_another(array: object, code: AgentCode) -> bool:
     if type(array) is not np.ndarray:
         return False
     values = (value for _, value in code.list_values())
-    sharing = [x for x in values if len(find_overlapping_arrays([array, x])) > 1]
+    sharing = [x for x in values if type(x) is np.ndarray and group_overlapping([array, x])]
     if not sharing:
         return False
     return any(place.read() is x for place in _list_changed(code) for x in (array, *sharing))
@@ -96,19 +94,6 @@ def _list_changed(code: AgentCode) -> list[Place]:
 def _list_globals(functions: Iterable[FunctionType]) -> set[tuple[int, str]]:
     """Return the globals that some functions mention, each after the address of its namespace."""
     return {(id(x.__globals__), name) for x in functions for name in list_mentions(x.__code__).globals}
-
-
-def _group_overlapping(arrays: Iterable[Any]) -> list[list[Any]]:
-    """Return the groups of several arrays whose ranges of memory overlap."""
-    groups: list[list[Any]] = []
-    reached = 0
-    for array in sorted(arrays, key=byte_bounds):
-        start, end = byte_bounds(array)
-        if start >= reached:
-            groups.append([])
-        groups[-1].append(array)
-        reached = max(reached, end)
-    return [group for group in groups if len(group) > 1]
 
 
 def _reduce_views(arrays: Collection[Any]) -> Iterator[tuple[int, tuple[Any, ...]]]:

@@ -7,7 +7,6 @@ nothing, unless the code does not even agree with itself.
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
 
@@ -23,6 +22,8 @@ from vicinal.node._user_code.modules.setting_digests import digest_settings, lis
 from vicinal.node._user_code.source_files import format_user_error_location, is_users_module
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from vicinal._results.judge.recorded_run import RecordedRun
     from vicinal.runner._check.run_checks import CheckReport
 
@@ -75,10 +76,10 @@ def check_with_stored_code(directory: Path, check: Checker) -> CheckReport:
     if is_repeatable:
         return report
     flaw = (
-        f"two replays differ from each other, which is not because {cause}; let the agents draw from "
-        "config.random or node.random, and read no clock"
+        "two replays of the stored code disagree, so the run cannot be repeated with any settings; let the "
+        "agents draw from config.random or node.random, and read no clock"
     )
-    failure = measured(REPLAY_CHECK, 1.0, 0.0, "replays that differ from the first", flaw)
+    failure = measured(REPLAY_CHECK, 1.0, 0.0, "further replays that differ from the first", flaw)
     return replace(report, lines=(*report.lines, failure))
 
 

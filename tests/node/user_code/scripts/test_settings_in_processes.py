@@ -185,6 +185,26 @@ def test_a_temporary_copy_of_an_enum_leaves_the_attributes_of_its_members(script
     assert seen == []
 
 
+@pytest.mark.shared_state
+def test_agents_in_one_process_cannot_change_views_inside_an_object_unnoticed(script):
+    main = script(SETTINGS + AGENT.format("model.step()"))
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False)
+    assert not result.passed
+    assert "Model.layers" in result.verdict
+
+
+def test_agents_in_one_process_have_their_own_columns_of_a_matrix(script):
+    main = script("""
+        columns = list(np.zeros((2, 2)).T)
+        def agent(config):
+            columns[0] += 1
+            yield Say()
+            return columns[0][0]
+    """)
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False)
+    assert (result.passed, result.values) == (True, {0: 1, 1: 1})
+
+
 def test_a_bound_object_keeps_its_views(script):
     script(SETTINGS + "step = model.step")
     assert copy_of("step")() == [2, 2, 1]
