@@ -53,6 +53,13 @@ def is_called_through(packages: Collection[str]) -> bool:
     return any(module.partition(".")[0] in packages for module in list_calling_modules())
 
 
+def is_called_by_user(helpers: Collection[str]) -> bool:
+    """Return whether the innermost caller outside these modules is the user's code."""
+    frames = (x for x in _agent_frames() if x.f_globals.get("__name__") not in (__name__, *helpers))
+    caller = next(frames, None)
+    return caller is not None and is_user_file(caller.f_code.co_filename)
+
+
 def list_calling_modules() -> list[str]:
     """Return the module of each function that the running agent is inside."""
     # An eager task takes its first step inside ``create_task``, and is the agent's own code all the same.

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._base.notice import Notice
 from vicinal._explore.scheduling.audit import EXEMPT_PACKAGES, describe_builtin_call
-from vicinal._explore.scheduling.call_sites import is_called_through, locate_agent_code
+from vicinal._explore.scheduling.call_sites import is_called_through, locate_agent_code, read_argument
 from vicinal._explore.scheduling.running_thread import RAN_PROGRAM
 from vicinal._explore.setup import notice_once
 
@@ -116,7 +116,7 @@ class SpotCheck:
         if isinstance(owner, io.IOBase):
             self._setup.files.add(getattr(owner, "name", None), getattr(owner, "mode", "w"))
         elif frame.f_code.co_qualname == "Path.touch":
-            self._setup.files.add(frame.f_locals["self"])
+            self._setup.files.add(read_argument(frame, "self"))
 
     def _notice(self, subject: str, action: str, advice: str) -> None:
         if subject in self._setup.noticed or RAN_PROGRAM in self._setup.noticed:
