@@ -1,6 +1,5 @@
 """Write bodies and states as the short texts of a trace, without calling a user's ``__repr__``."""
 
-import dataclasses
 from collections import deque
 from collections.abc import Collection, Iterable
 from enum import Enum
@@ -8,6 +7,8 @@ from itertools import islice
 from typing import Any
 
 import numpy as np
+
+from vicinal.node._user_code.records import is_record, list_record_fields
 
 TEXT_CHARS = 120
 NAME_CHARS = 40  # of a kind, and of a name in a state
@@ -58,15 +59,15 @@ def guess_kind(body: object) -> str:
 
 
 def list_fields(value: object) -> list[tuple[str, Any]] | None:
-    """Return the fields that the ``repr`` of a dataclass, NamedTuple or pydantic model shows, or None.
+    """Return the fields that the ``repr`` of a record, NamedTuple or pydantic model shows, or None.
 
     A model's excluded fields are left out.
     """
     cls: Any = type(value)
     if cls.__module__ == "builtins":
         return None
-    if hasattr(cls, "__dataclass_fields__"):
-        names = [field.name for field in dataclasses.fields(cls) if field.repr]
+    if is_record(cls):
+        names = [field.name for field in list_record_fields(cls) if field.repr]
     elif isinstance(value, tuple) and hasattr(cls, "_fields"):
         names = cls._fields
     elif hasattr(cls, "model_construct"):

@@ -3,7 +3,6 @@
 import os
 from collections import UserString
 from collections.abc import Mapping, MappingView, Sequence
-from dataclasses import fields, is_dataclass
 from datetime import tzinfo
 from enum import Enum
 from typing import Any
@@ -14,6 +13,7 @@ from vicinal._base.notice import Notice
 from vicinal.node._user_code.classes import NOTIFY, can_declare
 from vicinal.node._user_code.instance_dict import read_instance_dict
 from vicinal.node._user_code.own_classes import is_own_class
+from vicinal.node._user_code.records import is_record, read_record
 from vicinal.node._values.standard_types import UnsupportedValue, to_standard_zone
 
 # Each function gives the value itself as the base type, whatever a subclass makes of `str` or `int`.
@@ -52,11 +52,11 @@ def convert(value: Any, *, is_result: bool) -> Any:
         return item
     if hasattr(cls, "model_dump"):
         return dump_model(value, advise_on_class(cls))
-    if is_dataclass(value) and isinstance(value, dict | list | set):
+    if is_record(cls) and isinstance(value, dict | list | set):
         report_conversion(cls, "plain data", "to keep its class, hold its items in a field")
         if not is_result:
             return next(base for base in (dict, list, set) if isinstance(value, base))(value)
-    if is_dataclass(value) or isinstance(value, Enum):
+    if is_record(cls) or isinstance(value, Enum):
         return _convert_instance(value, is_result=is_result)
     for base, to_base in _BASES.items():
         if isinstance(value, base):
@@ -80,7 +80,7 @@ def _convert_instance(value: Any, *, is_result: bool) -> Any:
         if not (is_result or isinstance(value, (int, float, str, bytes, tuple, list, dict))):
             raise UnsupportedValue(value, advise_on_class(cls))
         report_conversion(cls, "its value" if is_enum else "a dict", advise_on_class(cls))
-    return value.value if is_enum else {field.name: getattr(value, field.name) for field in fields(value)}
+    return value.value if is_enum else read_record(value)
 
 
 def dump_model(model: Any, advice: str) -> Any:
@@ -103,7 +103,12 @@ def advise_on_class(cls: type) -> str:
 def report_conversion(cls: type, plain: str, advice: str) -> None:
     """Give the notice that the values of a class arrive as ``plain``."""
     text = f"each {cls.__name__} arrives as {plain}, in which `match` and `isinstance` do not find the class"
-    notice = Notice("changed-types", f"{text}; {advice}")
+    report_loss(f"{text}; {advice}")
+
+
+def report_loss(text: str) -> None:
+    """Give the notice that a value does not arrive as it was."""
+    notice = Notice("changed-types", text)
     NOTIFY.get()(notice, notice)
 
 
@@ -115,7 +120,7 @@ def is_own_object(value: object) -> bool:
 def _advise_on_value(value: Any) -> str:
     if isinstance(value, MappingView) or hasattr(value, "__next__"):
         return "convert it with list(...)"
-    if hasattr(value, "toarray"):
+    if hasattr(value, "toarray"):  # a subclass of SciPy's, or an array of another library
         return "convert it with its toarray()"
     if isinstance(value, os.PathLike):
         return "convert it with os.fspath(...)"

@@ -1,39 +1,62 @@
 """Refuse a node, input or result that could not be stored, before anything copies it."""
 
+import sys
+from collections.abc import Collection
+from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
 
-# The entries of all lists, tuples, sets, dicts and ranges in one input or result. Arrays do not count.
-# More would take tens of gigabytes.
+from vicinal._base.context_blocks import set_in_block
+from vicinal.node._user_code.classes import NOTIFY, ignore_notice
+from vicinal.node._values.instances import Door, list_parts
+from vicinal.node._values.typed_json import stays_array
+
+# The entries of all containers and instances in one input or result. Arrays do not count. More would take
+# tens of gigabytes.
 MAX_DATA_ENTRIES = 500_000_000
 # The levels of a result. Copying takes two frames for each, and Python allows 1,000 frames.
 MAX_DATA_DEPTH = 480
 # The levels of an input or the rules in a scenario, of which pydantic validates no more.
 MAX_INPUT_DEPTH = 256
 TOO_DEEP = "contains itself or is nested too deeply; expected flatter data"
-_CONTAINERS = (dict, list, tuple, set, frozenset, range, np.ndarray)
-_are_scalars = frozenset({float, int, str, bool, type(None)}).issuperset
+# What a set or an instance counts for beside its parts. Its tag takes at least as many bytes in any encoding.
+_TAG_ENTRIES = 12
+_PACKED_TUPLE_LEVELS = 2
+_PACKED_INSTANCE_LEVELS = 3
+_CONTAINERS = (dict, list, tuple, set, frozenset)
+_SCALAR_TYPES = frozenset({float, int, str, bytes, bool, type(None), np.float64})
+_are_scalars = _SCALAR_TYPES.issuperset
+_BEING_COUNTED = -1
 
 
 class _HugeView(Exception):
     """An array repeats a small piece of memory more often than could be stored."""
 
 
-def describe_excess(value: object, *, is_input: bool = False, depth: int = MAX_DATA_DEPTH) -> str | None:
-    """Return the end of a sentence that says which limit a value exceeds, or None."""
-    if not isinstance(value, _CONTAINERS):
-        return None
+def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX_DATA_DEPTH) -> str | None:
+    """Return the end of a sentence that says which limit a value exceeds, or None.
+
+    Args:
+        door: where the value goes. Without one it is not taken apart, so only built-in containers count.
+    """
     try:
-        # An input is packed, which takes two levels for a tuple.
-        entries = _count_entries(value, MAX_INPUT_DEPTH if is_input else depth, {}, 2 if is_input else 1)
+        entries = _count_entries(value, door, MAX_INPUT_DEPTH if door == "input" else depth)
     except RecursionError:
         return TOO_DEEP
     except _HugeView:
         return f"has a view of more than {MAX_DATA_ENTRIES:,} entries; expected fewer, or the array's .copy()"
     if entries > MAX_DATA_ENTRIES:
-        return f"has more than {MAX_DATA_ENTRIES:,} entries; expected fewer, or NumPy arrays"
+        return (
+            f"has more than {MAX_DATA_ENTRIES:,} entries, as a shared part counts wherever it occurs; "
+            "expected fewer, or NumPy arrays"
+        )
     return None
+
+
+def count_encoded_entries(value: object, door: Door) -> int:
+    """Return the entries that the encoder would visit, or raise ``RecursionError``. Each takes a byte."""
+    return _count_entries(value, door, sys.getrecursionlimit(), expands_lazy_values=False)
 
 
 def list_if_graph(source: Any) -> object:
@@ -41,33 +64,71 @@ def list_if_graph(source: Any) -> object:
     return list(source) if hasattr(type(source), "is_multigraph") else source
 
 
+def _count_entries(value: object, door: Door | None, depth: int, *, expands_lazy_values: bool = True) -> int:
+    if type(value) in _SCALAR_TYPES:
+        return 0
+    with set_in_block(NOTIFY, ignore_notice):  # nothing is converted yet
+        return _EntryCounter(door, expands_lazy_values).count(value, depth)
+
+
+@dataclass
+class _EntryCounter:
+    """Counts a shared part wherever it occurs, as an encoding would repeat it, but visits it only once.
+
+    Attributes:
+        expands_lazy_values: whether ranges and views count with their length, although they take no memory.
+    """
+
+    door: Door | None
+    expands_lazy_values: bool
+    _counts: dict[int, int] = field(default_factory=dict)
+    _opened: list[object] = field(default_factory=list)  # it keeps the ids of temporary parts in use
+
+    def count(self, value: Any, depth: int) -> int:
+        if isinstance(value, range):  # it may be too long for `len`
+            return len(value[: MAX_DATA_ENTRIES + 1]) if self.expands_lazy_values else 0
+        if isinstance(value, np.ndarray):
+            if value.size > MAX_DATA_ENTRIES and _repeats_its_memory(value):
+                if self.expands_lazy_values:
+                    raise _HugeView
+                return value.size
+            if not value.dtype.hasobject:
+                return 0
+        items, entries, levels = self._open(value)
+        if levels and depth <= 0:
+            raise RecursionError
+        counts = self._counts
+        if entries <= MAX_DATA_ENTRIES and not _are_scalars(map(type, items)):
+            counts[id(value)] = _BEING_COUNTED
+            for item in items:
+                if type(item) not in _SCALAR_TYPES:
+                    known = counts.get(id(item))
+                    if known == _BEING_COUNTED:
+                        raise RecursionError
+                    entries += self.count(item, depth - levels) if known is None else known
+        counts[id(value)] = entries
+        return entries
+
+    def _open(self, value: Any) -> tuple[Collection[Any], int, int]:
+        """Return the parts of a value, its own entries, and the levels that it takes."""
+        kind = type(value)
+        is_packed = self.door == "input"
+        if kind in _CONTAINERS or (self.door is None and isinstance(value, _CONTAINERS)):
+            if isinstance(value, dict):
+                return value.values(), len(value), 1
+            tag_entries = _TAG_ENTRIES if isinstance(value, set | frozenset) else 0
+            levels = _PACKED_TUPLE_LEVELS if is_packed and kind is not list else 1
+            return value, len(value) + tag_entries, levels
+        if self.door is None or isinstance(value, np.generic) or stays_array(value):
+            return (), 0, 0
+        parts = list_parts(value, self.door)
+        self._opened.append(parts)
+        if not parts:
+            return (), 0, 0
+        return parts, len(parts) + _TAG_ENTRIES, _PACKED_INSTANCE_LEVELS if is_packed else 1
+
+
 def _repeats_its_memory(array: np.ndarray[Any, Any]) -> bool:
     """Return whether an array takes less memory than its entries would, as one of ``broadcast_to`` does."""
     start, end = np.lib.array_utils.byte_bounds(array)
     return end - start < array.nbytes
-
-
-def _count_entries(container: Any, depth: int, counted: dict[int, int], tuple_levels: int) -> int:
-    """Count a shared part wherever it occurs, as JSON would repeat it, but visit it only once."""
-    if isinstance(container, np.ndarray):
-        if container.size > MAX_DATA_ENTRIES and _repeats_its_memory(container):
-            raise _HugeView
-        return 0
-    if depth <= 0:
-        raise RecursionError
-    if isinstance(container, range):  # it takes no memory yet, and may be too long for `len`
-        return len(container[: MAX_DATA_ENTRIES + 1])
-    entries = len(container)
-    items = container.values() if isinstance(container, dict) else container
-    if entries <= MAX_DATA_ENTRIES and not _are_scalars(map(type, items)):
-        counted[id(container)] = -1  # while it is being counted
-        levels = 1 if isinstance(container, dict | list) else tuple_levels
-        for item in items:
-            if isinstance(item, _CONTAINERS):
-                if counted.get(id(item)) == -1:
-                    raise RecursionError
-                entries += counted.get(id(item)) or _count_entries(
-                    item, depth - levels, counted, tuple_levels
-                )
-    counted[id(container)] = entries
-    return entries

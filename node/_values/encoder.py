@@ -24,6 +24,7 @@ from vicinal.broker._body_size import (
     measure_vector,
 )
 from vicinal.node._user_code.classes import OBJECT_TAG
+from vicinal.node._values.data_limits import MAX_DATA_ENTRIES, count_encoded_entries
 from vicinal.node._values.decoder import decode
 from vicinal.node._values.instances import Door, encode_parts, is_hashable, locate_refusal
 from vicinal.node._values.sent_floats import ORDINARY_LIMIT, is_ordinary
@@ -37,8 +38,14 @@ _LARGEST_MESSAGE = codec.MAX_MESSAGE_MIB * codec.SIZE_LIMIT
 _ORDINARY_DEPTH = 24
 _SHORT_TEXT = 32  # shorter text has a header of one byte
 _MAX_TAG_BYTES = 24  # of one tag with its headers, apart from the names in it
+# Instances and sets are slow to encode, so a value with this many bytes of tags is counted before it goes on.
+_MAX_UNCOUNTED_TAG_BYTES = 1 << 20
 _NUMBER_TYPES = frozenset({float, int, bool})
 _are_texts = frozenset({str, bytes}).issuperset
+
+
+class _MustCount(Exception):
+    """A value has many instances or nested sets. If they are shared, its encoding might never end."""
 
 
 class Encoder:
@@ -61,6 +68,7 @@ class Encoder:
         self.wire = wire
         self._max_entries = inf if wire is None else wire.size_limit  # each takes a byte or more
         self._max_size = inf if wire is None else _LARGEST_MESSAGE
+        self._is_counted = False
         self.size = self.tag_bytes = self.mutable_parts = self._entries = 0
         self.large_parts: list[Any] = []
         self.is_ordinary = True
@@ -89,7 +97,25 @@ class Encoder:
         except UnsupportedValue as error:
             raise TypeError(str(locate_refusal(error, value))) from None
         except RecursionError:
-            raise ValueError(f"the message has values nested deeper than {codec.NEST_LIMIT}") from None
+            raise _refuse_depth() from None
+        except _MustCount:
+            pass
+        self._require_few_entries(value)
+        self._is_counted = True
+        try:
+            return self.encode(value)
+        finally:
+            self._is_counted = False
+
+    def _require_few_entries(self, value: Any) -> None:
+        try:
+            entries = count_encoded_entries(value, self._door)
+        except RecursionError:
+            raise _refuse_depth() from None
+        if self.wire is None and entries > MAX_DATA_ENTRIES:
+            raise ValueError(f"the value has more than {MAX_DATA_ENTRIES:,} entries; expected fewer")
+        if entries > self._max_entries:
+            raise self._refuse_size()
 
     def mark_body(self, encoded: Any) -> Any:
         """Return the latest encoding as it travels in rounds, with ``BODY_TAG`` if it needs that."""
@@ -125,6 +151,8 @@ class Encoder:
             self._count_scalar(value)
             return value
         if kind is set or kind is frozenset:
+            if not self._is_counted and _has_three_levels(value):  # sorting would expand all its shared sets
+                raise _MustCount
             self._count_tag()
             return (f"vicinal:{kind.__name__}", self._encode_keys(sort_members(value), depth))
         if isinstance(value, generic) and has_portable_type(value):
@@ -222,6 +250,8 @@ class Encoder:
             return content
         self._count_tag()
         self.tag_bytes += 4 * len(name)  # a character takes up to four bytes
+        if self.tag_bytes > _MAX_UNCOUNTED_TAG_BYTES and not self._is_counted:
+            raise _MustCount
         if not details:
             return (OBJECT_TAG, name, content)
         return (OBJECT_TAG, name, content, *[self._encode_detail(detail, depth) for detail in details])
@@ -270,6 +300,17 @@ class Encoder:
         return ValueError(
             f"{text}; split it{advise_raising(self.wire)}" if self.wire.is_for_user_code else text
         )
+
+
+def _has_three_levels(members: Collection[Any]) -> bool:
+    """Return whether a set holds a set that holds another."""
+    return frozenset in map(type, members) and any(
+        type(member) is frozenset and frozenset in map(type, member) for member in members
+    )
+
+
+def _refuse_depth() -> ValueError:
+    return ValueError(f"the message has values nested deeper than {codec.NEST_LIMIT}")
 
 
 def _measure_names(*names: str | bytes) -> int:

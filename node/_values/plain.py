@@ -5,7 +5,6 @@ From both together, the user gets the result back as it was.
 
 import contextlib
 import math
-from dataclasses import is_dataclass
 from enum import Enum
 from functools import partial
 from types import SimpleNamespace
@@ -13,10 +12,13 @@ from typing import Any
 
 import numpy as np
 
+from vicinal._base.notice import Notice
 from vicinal.broker._arrays import has_portable_type
 from vicinal.node._arrays.array_file import ArrayFile
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
 from vicinal.node._arrays.references import is_reference, to_numpy
+from vicinal.node._user_code.classes import NOTIFY
+from vicinal.node._user_code.records import is_record
 from vicinal.node._values.conversions import is_own_object, report_conversion
 from vicinal.node._values.data_limits import TOO_DEEP, describe_excess
 from vicinal.node._values.instances import (
@@ -30,6 +32,8 @@ from vicinal.node._values.instances import (
     show_plain,
 )
 from vicinal.node._values.nodes import key_from_json
+from vicinal.node._values.pandas_columns import list_float_gaps
+from vicinal.node._values.pandas_types import PANDAS_TYPES, TABLE_TYPES
 from vicinal.node._values.standard_types import UnsupportedValue, sort_members
 from vicinal.node._values.typed_json import (
     JSON_SCALARS,
@@ -45,7 +49,8 @@ _MAX_FLOAT_BITS = 1023  # tables and checks read a result's numbers as floats
 
 def split_result(value: Any, subject: str) -> tuple[Any, Any]:
     """Do as ``to_plain``, but raise a ``ValueError`` that starts with ``subject``, also past a limit."""
-    require_reportable(value, subject)
+    if problem := describe_excess(value, "result"):
+        raise ValueError(f"{subject} {problem}")
     try:
         return to_plain(value)
     except RecursionError:
@@ -55,7 +60,7 @@ def split_result(value: Any, subject: str) -> tuple[Any, Any]:
 
 
 def require_reportable(data: Any, subject: str) -> None:
-    """Raise ``ValueError`` unless a report can hold a value, or its types."""
+    """Raise ``ValueError`` unless a report can hold the types of a value."""
     if problem := describe_excess(data):
         raise ValueError(f"{subject} {problem}")
 
@@ -72,7 +77,7 @@ def to_plain(value: Any, *, is_state: bool = False, lost_classes: set[str] | Non
             may the value hold any object of the user's own classes, which is reported by its attributes.
     Raises:
         TypeError: naming a part that cannot travel, and its place.
-        ValueError: for NaN, which is the sign of divergence.
+        ValueError: for NaN, which is the sign of divergence. In pandas it is a gap, and becomes None.
     """
     try:
         return _Splitter(is_state, lost_classes).split(value)
@@ -83,14 +88,15 @@ def to_plain(value: Any, *, is_state: bool = False, lost_classes: set[str] | Non
 class _Splitter:
     """The work of ``to_plain``."""
 
-    def __init__(self, is_state: bool, lost_classes: set[str] | None) -> None:
+    def __init__(self, is_state: bool, lost_classes: set[str] | None, *, has_gaps: bool = False) -> None:
         self._is_state = is_state
+        self._has_gaps = has_gaps
         self._lost_classes = lost_classes
 
     def split(self, value: Any) -> tuple[Any, Any]:
         kind: Any = type(value)
         if kind is float:
-            return (value, None) if math.isfinite(value) else (self._spell(value), ["infinity", None])
+            return (value, None) if math.isfinite(value) else self._split_not_finite(value)
         if kind in JSON_SCALARS:
             is_huge = kind is int and value.bit_length() > _MAX_FLOAT_BITS
             return (hex(value), ["integer", None]) if is_huge else (value, None)
@@ -106,18 +112,21 @@ class _Splitter:
             return self._split_array(value) if kind is np.ndarray else self.split(np.asarray(to_numpy(value)))
         return self._split_object(value)
 
-    def _spell(self, number: float) -> str:
-        if math.isnan(number) and not self._is_state:
-            raise ValueError("got nan; expected finite numbers, or None in place of NaN")
-        return str(number)
+    def _split_not_finite(self, number: float) -> tuple[Any, Any]:
+        if not math.isnan(number) or self._is_state:
+            return str(number), ["infinity", None]
+        if self._has_gaps:
+            return None, None
+        raise ValueError("got nan; expected finite numbers, or None in place of NaN")
 
     def _split_object(self, value: Any) -> tuple[Any, Any]:
         cls: Any = type(value)
         if (name := name_known_type(cls)) is not None and KNOWN_TYPES[name].show is not None:
-            if problem := describe_excess(value):
-                raise UnsupportedValue(value, f"it {problem}")
             packed = RESULT_PACKER.pack(value)
-            plain, types = self.split(show_plain(value))
+            if name in TABLE_TYPES and not self._is_state:
+                _report_float_gaps(value)
+            splitter = _Splitter(self._is_state, self._lost_classes, has_gaps=name in PANDAS_TYPES)
+            plain, types = splitter.split(show_plain(value))
             return plain, ["packed", [packed, holds_infinity(types)]]
         try:
             return encode_parts(value, "result", partial(self._split_parts, cls))
@@ -130,9 +139,9 @@ class _Splitter:
 
     def _split_parts(self, cls: type, name: str | None, content: Any, *details: Any) -> tuple[Any, Any]:
         plain, types = self.split(content)
-        if name is not None:
-            return plain, ["instance", [name, types, *map(RESULT_PACKER.pack, details)]]
-        is_record_or_enum = issubclass(cls, Enum) or is_dataclass(cls)
+        if name is not None and (packed := RESULT_PACKER.pack_details(cls, details)) is not None:
+            return plain, ["instance", [name, types, *packed]]
+        is_record_or_enum = issubclass(cls, Enum) or is_record(cls)
         if is_record_or_enum and self._lost_classes is not None and not issubclass(cls, dict | list | str):
             self._lost_classes.add(cls.__name__)
         return plain, types
@@ -140,7 +149,7 @@ class _Splitter:
     def _split_array(self, array: Any) -> tuple[Any, Any]:
         layout = [array.dtype.str, [*array.shape]]
         if array.dtype.kind == "f" and not np.isfinite(array).all():
-            if not self._is_state and np.isnan(array).any():
+            if not (self._is_state or self._has_gaps) and np.isnan(array).any():
                 raise ValueError("got an array with NaN; expected finite numbers")
             return self.split(array.tolist())[0], ["infinite array", layout]
         if self._is_state:
@@ -156,6 +165,16 @@ class _Splitter:
             raise ValueError(f"got {plain!r:.100}; expected another key, as this one marks a stored array")
         loses_nothing = all(name == key and types is None for name, key, types in details)
         return plain, None if loses_nothing else ["dict", details]
+
+
+def _report_float_gaps(table: Any) -> None:
+    if names := list_float_gaps(table):
+        place = f" in the columns {names!r:.100}" if table.ndim > 1 else ""
+        text = f"a returned {type(table).__name__} has NaN{place}, which counts as a gap"
+        notice = Notice(
+            "divergence", f"{text}; if no value should be missing, the algorithm may have diverged"
+        )
+        NOTIFY.get()(notice, notice)
 
 
 def holds_infinity(types: Any) -> bool:

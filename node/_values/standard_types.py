@@ -11,6 +11,7 @@ import reprlib
 from collections import ChainMap, Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection
 from datetime import date, datetime, time, timedelta, timezone
+from operator import itemgetter
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from types import SimpleNamespace
 from typing import Any, NamedTuple
@@ -60,17 +61,27 @@ class KnownType(NamedTuple):
 
 def sort_members(members: Collection[Any]) -> list[Any]:
     """Sort the members of a set, also if they cannot be compared."""
+    if _are_flat(map(type, members)):
+        return _sort_or_spell(members)
+    keyed = [(_make_sort_key(member), member) for member in members]
     try:
-        return sorted(members, key=None if _are_flat(map(type, members)) else _sort_inner_sets)
+        return [member for _, member in sorted(keyed, key=itemgetter(0))]
     except TypeError:
-        return sorted(members, key=lambda member: repr(_sort_inner_sets(member)))
+        return [member for _, member in sorted(keyed, key=lambda pair: repr(pair[0]))]
 
 
-def _sort_inner_sets(member: Any) -> Any:
+def _sort_or_spell(keys: Collection[Any]) -> list[Any]:
+    try:
+        return sorted(keys)
+    except TypeError:
+        return sorted(keys, key=repr)
+
+
+def _make_sort_key(member: Any) -> Any:
     """Return a member with sorted lists for its sets, between which ``<`` would only test for inclusion."""
     if isinstance(member, frozenset):
-        return [*map(_sort_inner_sets, sort_members(member))]
-    return tuple(map(_sort_inner_sets, member)) if type(member) is tuple else member
+        return _sort_or_spell([*map(_make_sort_key, member)])
+    return tuple(map(_make_sort_key, member)) if type(member) is tuple else member
 
 
 def require_type(part: object, cls: type) -> Any:
@@ -87,14 +98,20 @@ def import_later(module: str, name: str) -> Callable[..., Any]:
 
 def to_standard_zone(zone: Any) -> Any:
     """Return a ``timezone`` or ``ZoneInfo`` with the rules of a zone, which may be of pytz or dateutil."""
-    if zone is None or type(zone) is timezone or getattr(zone, "key", None):
+    if zone is None or type(zone) is timezone:
         return zone
-    if (offset := zone.utcoffset(None)) is not None:
+    key = getattr(zone, "key", None)
+    if key and type(zone).__module__ == "zoneinfo":
+        return zone
+    if not key and (offset := zone.utcoffset(None)) is not None:
         return timezone(offset)
-    key = getattr(zone, "zone", None) or str(getattr(zone, "_filename", "")).partition("zoneinfo/")[2]
-    if not key:
-        raise UnsupportedValue(zone, expected='a zone with a name, such as ZoneInfo("Europe/Berlin")')
-    return _build_zone(key)
+    key = key or getattr(zone, "zone", None) or str(getattr(zone, "_filename", "")).partition("zoneinfo/")[2]
+    try:
+        return _build_zone(key)
+    except ValueError, KeyError:  # it has no name, or one that the system's database lacks
+        raise UnsupportedValue(
+            zone, expected='a zone with a name, such as ZoneInfo("Europe/Berlin")'
+        ) from None
 
 
 def _build_zone(key: str) -> object:

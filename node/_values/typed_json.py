@@ -9,8 +9,9 @@ import contextlib
 import json
 import math
 import os
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -19,10 +20,13 @@ from vicinal.broker._arrays import has_portable_type
 from vicinal.node._arrays.references import KEY as ARRAY_KEY
 from vicinal.node._arrays.references import is_array, is_reference, load_arrays
 from vicinal.node._user_code.classes import OBJECT_TAG, find_name, name_own_classes
+from vicinal.node._user_code.records import is_record
+from vicinal.node._values.conversions import report_conversion
 from vicinal.node._values.instances import (
     KNOWN_TYPES,
     Door,
     UnreadableInstance,
+    describe_loss,
     encode_parts,
     locate_refusal,
     rebuild,
@@ -84,6 +88,8 @@ def stays_array(value: Any) -> bool:
 def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
     """Return an input that survives JSON, apart from its arrays of numbers and any part that cannot travel.
 
+    ``find_refusal`` explains such a part.
+
     Args:
         may_be_packed: whether parts of it may have been packed before, which then stay as they are.
             Otherwise a dict that looks like such a part is data.
@@ -98,6 +104,8 @@ def pack_key_of_store(key: Any) -> Any:
 
 def find_refusal(value: object) -> UnsupportedValue | None:
     """Return why ``pack_input`` has left a value as it is, or None if it is no such value."""
+    if isinstance(value, UnsupportedValue):
+        return value
     try:
         _InputPacker().pack(value)
     except UnsupportedValue as error:
@@ -153,18 +161,35 @@ class _InputPacker:
         if self.door == "input" and not find_name(type(value)):
             name_own_classes([type(value)])  # no agent has defined it, wherever it is
         try:
-            return encode_parts(value, self.door, self._pack_parts)
-        except UnsupportedValue:
-            if self.leaves_unsupported:
-                return value
-            raise
+            return encode_parts(value, self.door, partial(self._pack_parts, type(value)))
+        except UnsupportedValue as error:
+            if not self.leaves_unsupported:
+                raise
+            # A scenario would turn such a value into a list or a dict, so its refusal stands in for it.
+            is_convertible = isinstance(value, Mapping | Sequence) or hasattr(value, "tolist")
+            return locate_refusal(error, value) if is_convertible else value
 
-    def _pack_parts(self, name: str | None, *parts: Any) -> Any:
+    def _pack_parts(self, cls: type, name: str | None, content: Any, *details: Any) -> Any:
         if name is None:
-            return self.pack(parts[0])
+            return self.pack(content)
         is_shown_otherwise = name in KNOWN_TYPES and KNOWN_TYPES[name].show is not None
         inline_bytes = max(self.inline_bytes, _MAX_INLINE_BYTES if is_shown_otherwise else -1)
-        return {OBJECT_TAG: [name, *map(_InputPacker(self.door, inline_bytes=inline_bytes).pack, parts)]}
+        packer = _InputPacker(self.door, inline_bytes=inline_bytes)
+        packed = packer.pack(content)
+        packed_details = packer.pack_details(cls, details)
+        return packed if packed_details is None else {OBJECT_TAG: [name, packed, *packed_details]}
+
+    def pack_details(self, cls: type, details: tuple[Any, ...]) -> list[Any] | None:
+        """Pack the details of an instance. Return None for a returned record that must do without them, and
+        so becomes the dict of its fields.
+        """
+        try:
+            return [*map(self.pack, details)]
+        except UnsupportedValue as error:
+            if self.door != "result" or not is_record(cls):
+                raise
+            report_conversion(cls, "a dict", describe_loss(error))
+            return None
 
 
 RESULT_PACKER = _InputPacker("result", inline_bytes=math.inf)

@@ -6,13 +6,13 @@ frame also has ``COLUMNS_TAG``. A list, an array or a table that is merely numbe
 
 import contextlib
 from collections.abc import Callable
-from dataclasses import is_dataclass
 from datetime import datetime
 from typing import Any
 
 import numpy as np
 
 from vicinal.node._arrays.references import find_parts
+from vicinal.node._user_code.records import is_record
 from vicinal.node._values.instances import show_plain
 from vicinal.node._values.typed_json import name_keys
 
@@ -78,7 +78,7 @@ def align(answer: Any, returned: Any = None) -> Any:
     """Return an answer without labels, in the order of each Series or frame in a returned value."""
     if not has_labels(answer):
         return answer
-    if is_dataclass(returned) or hasattr(returned, "model_dump"):
+    if is_record(type(returned)) or hasattr(returned, "model_dump"):
         returned = show_plain(returned)
     if is_labelled(answer):
         if not isinstance(returned, dict):

@@ -80,8 +80,8 @@ def test_only_old_rows_in_which_a_section_overwrote_its_key_are_left_out(tmp_pat
 
 
 def test_a_later_format_is_refused(tmp_path):
-    (tmp_path / "sweep.json").write_text(json.dumps({"format": 5}))
-    with pytest.raises(UserError, match="format 5"), open_sweep(tmp_path):
+    (tmp_path / "sweep.json").write_text(json.dumps({"format": 6}))
+    with pytest.raises(UserError, match="format 6"), open_sweep(tmp_path):
         pass
 
 

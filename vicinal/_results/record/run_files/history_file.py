@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 HISTORY_FILE = "history.msgpack"
-_FORMAT = 2
+_FORMAT = 3  # format 2 has fewer types of values, and is read alike
 _CONTAINERS_OF_FORMAT_1: dict[str, Callable[[Any], Any]] = {"list": list, "tuple": tuple, "dict": dict}
 
 
@@ -50,9 +50,9 @@ def read_history(directory: Path) -> CompleteHistory:
         raise UserError(f"{path}: {error.strerror}; {expected}") from None
     try:
         content = codec.unpack(data, len(data), typed_arrays=True)
-        if content["format"] not in (1, _FORMAT):
+        if content["format"] not in range(1, _FORMAT + 1):
             raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
-        read_row = _unpack if content["format"] == _FORMAT else _read_format_1
+        read_row = _read_format_1 if content["format"] == 1 else _unpack
         return CompleteHistory(Operation(**read_row(row)) for row in content["operations"])
     except codec.Malformed, KeyError, TypeError, ValueError:
         raise UserError(f"{path}: truncated, or not a history; {expected}") from None

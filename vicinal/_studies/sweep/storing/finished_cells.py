@@ -37,7 +37,8 @@ if TYPE_CHECKING:
     from vicinal._studies.sweep.planning.grid import Grid
     from vicinal._studies.sweep.running.cell import MetricsRow
 
-FORMAT = 4  # of a sweep's files. Those of every format can be read.
+FORMAT = 5  # of a sweep's files. Those of every format can be read.
+_FIRST_FORMAT_WITH_IDENTITY = 4
 # The key of the table's metadata for the number of lines that ``cells.jsonl`` had when it was written.
 LINES_KEY = b"vicinal.finished_lines"
 _PACKED_INFINITIES = (pack_input(math.inf), pack_input(-math.inf))  # JSON has no such numbers
@@ -53,7 +54,8 @@ def read_manifest(directory: Path | None) -> dict[str, Any]:
         stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
         if stored["format"] not in range(1, FORMAT + 1):
             raise UserError(f"{path}: format {stored['format']}; expected 1 to {FORMAT}: upgrade vicinal")
-        if missing := {"version", "identity" if stored["format"] == FORMAT else "scenario"} - stored.keys():
+        subject = "identity" if stored["format"] >= _FIRST_FORMAT_WITH_IDENTITY else "scenario"
+        if missing := {"version", subject} - stored.keys():
             raise KeyError(min(missing))
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UserError(
