@@ -20,7 +20,24 @@ FIRST_RANGE = "_first_range"
 FOLLOWS_POWER = "_follows_power"
 # It adds this to a market's cost that is not 0 at 0: its value there.
 CONSTANT = "_constant"
-_ADDED_KEYS = (MOST, TYPICAL, START, END, FIRST_RANGE, FOLLOWS_POWER, CONSTANT)
+# It adds this to a public good's function that is also used at negative levels: the keys that it would add to
+# the mirror image, which has the key MIRRORED.
+BELOW_ZERO = "_below_zero"
+MIRRORED = "_mirrored"
+# It adds this to the utilities for a public good with several features, unless all floors are 0.
+LEVEL_FLOORS = "_level_floors"
+_ADDED_KEYS = (
+    MOST,
+    TYPICAL,
+    START,
+    END,
+    FIRST_RANGE,
+    FOLLOWS_POWER,
+    CONSTANT,
+    BELOW_ZERO,
+    MIRRORED,
+    LEVEL_FLOORS,
+)
 
 
 def find_code_names(utility: Mapping[str, Any]) -> dict[str, str]:
@@ -37,6 +54,11 @@ def without_range(utility: Mapping[str, Any], *others: str) -> dict[str, Any]:
 def negate_utility(cost: Mapping[str, Any]) -> dict[str, Any]:
     """Return the concave utility that is the negative of a user's cost function."""
     return {**cost, "times": -cost.get("times", 1.0)}
+
+
+def mirror_utility(utility: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the utility whose value at x is that of a public good's function at -x."""
+    return {**without_range(utility), MOST: None, MIRRORED: True, **utility.get(BELOW_ZERO, {})}
 
 
 def find_scalar_utility(private_input: object) -> dict[str, Any]:

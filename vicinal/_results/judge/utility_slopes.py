@@ -10,7 +10,13 @@ from typing import Any
 from vicinal._results.record.run_files.earlier_words import recognise_flat_slope
 from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface.checks import Check, measured, unchecked
-from vicinal.node.protocol._rules.utility_tables import MOST, find_scalar_utility, negate_utility
+from vicinal.node.protocol._rules.utility_tables import (
+    BELOW_ZERO,
+    MOST,
+    find_scalar_utility,
+    mirror_utility,
+    negate_utility,
+)
 
 # The key in a result's numbers. Only a run with utilities of one amount has it.
 UTILITY_SLOPES = "utility_slopes"
@@ -60,6 +66,10 @@ def _measure_near(spec: Mapping[str, Any], amount: float) -> tuple[float, float,
     from vicinal.node.utilities._function_checks import measure_slope
     from vicinal.node.utilities._valuations import build_valuation
 
+    if amount < 0.0 and spec[MOST] is None:
+        if BELOW_ZERO not in spec:  # no value supports the slope here
+            return 1.0, 0.0, 1.0
+        return _measure_near(mirror_utility(spec), -amount)
     valuation = build_valuation(spec)
     x = max(amount, 1e-6 * spec[MOST] if spec[MOST] else 1e-12)
     if not (amount or spec[MOST]):  # a public good that is not provided

@@ -15,6 +15,7 @@ import numpy as np
 from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.mechanisms._chords import bound_slope
 from vicinal.mechanisms.game.outcome import allocation_error_scale
+from vicinal.mechanisms.goods._protocol.level_floors import read_level_floors
 from vicinal.mechanisms.goods._protocol.scales import ProblemScales, fill_promised_scale
 from vicinal.node.utilities import build
 from vicinal.node.utilities.batch import join_quadratics
@@ -69,7 +70,8 @@ class OptimalityConditions:
         scale = allocation_error_scale(fill_promised_scale(rules, scales, float(size.max())), len(tables))
         self._accuracy = max(rules["stopping"]["tolerance"], _FINEST_TOLERANCE) * max(scale, size.max())
         self._allowance = np.maximum(OWN_SIZE_TOLERANCE * size, self._accuracy)
-        self._typical_curvature = scales.at_levels(size, rules).penalty
+        self._floors = read_level_floors(rules) if self._is_public else np.full(size.size, -np.inf)
+        self._typical_curvature = scales.at_levels(np.copysign(size, self._x[0]), rules).penalty
         self._lowest, self._highest = self._find_price_ranges(tables)
 
     def _find_price_ranges(self, tables: list[Mapping[str, Any]]) -> tuple[Matrix, Matrix]:
@@ -78,7 +80,8 @@ class OptimalityConditions:
             theta, sigma = joined.theta.reshape(self._x.shape), joined.sigma.reshape(self._x.shape)
             above, below = self._x + self._allowance, self._x - self._allowance
             rounding = _ROUNDING * np.abs(sigma)
-            return 2.0 * theta * above + sigma - rounding, 2.0 * theta * below + sigma + rounding
+            highest = np.where(below > self._floors, 2.0 * theta * below + sigma + rounding, np.inf)
+            return 2.0 * theta * above + sigma - rounding, highest
         ranges = np.array([self._measure_chords(*row) for row in zip(tables, self._x, strict=True)])
         return ranges[:, 0], ranges[:, 1]
 
@@ -88,8 +91,7 @@ class OptimalityConditions:
         They enclose the slopes within the allowance, as the utility is concave. At a bound, one is infinite.
         """
         utility, goods = build(table), amounts.size
-        least = 0.0 if self._rules.get("unscaled_level") else -np.inf
-        low = np.asarray(table.get("floor", np.full(goods, least)))
+        low = np.asarray(table.get("floor", self._floors))
         high = np.asarray(table.get("ceiling", np.full(goods, np.inf)))
         # An error in the other goods shifts a slope that depends on them.
         coupling = 0.0 if utility.separable else goods * float(utility.curvature[1].max()) * self._accuracy

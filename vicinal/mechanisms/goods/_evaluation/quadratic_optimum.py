@@ -13,6 +13,7 @@ import numpy as np
 
 from vicinal.mechanisms.game.outcome import count_goods
 from vicinal.mechanisms.goods._evaluation.optimum import Optimum, correctly_rounded_sum
+from vicinal.mechanisms.goods._protocol.level_floors import has_level_floor
 from vicinal.node.utilities.batch import join_quadratics
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ class QuadraticProblem:
     ) -> QuadraticProblem | None:
         """Return the problem, or None unless all utilities are separable quadratics without bounds."""
         joined, shape = join_quadratics(private_inputs.values()), (len(private_inputs), count_goods(rules))
-        if joined is None or joined.goods != math.prod(shape):
+        if joined is None or has_level_floor(rules) or joined.goods != math.prod(shape):
             return None
         return cls(
             tuple(private_inputs),

@@ -51,7 +51,7 @@ def sample_problem(graph: nx.DiGraph, rng: random.Random, *, public: bool, may_s
     n = len(graph)
     goods = rng.choice((1, 1, 2)) if n <= 31 else 1
     utilities = {i: _sample_quadratic_utility(goods, rng) for i in sorted(graph)}
-    environment: Sections = {"kind": "public-goods", "features": goods}
+    environment: Sections = {"kind": "public-goods", "features": goods, "floor": "none"}
     if not public:
         capacities = [round(rng.uniform(1.0, 2.0 * n), 3) for _ in range(goods)]
         environment = {"kind": "private-goods", "capacities": capacities, "floor": "none"}

@@ -20,6 +20,11 @@ from vicinal.mechanisms.goods._evaluation.checking import convex_planner, report
 from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem, error_scale_and_tolerance
 from vicinal.mechanisms.goods._evaluation.optimum import correctly_rounded_sum
 from vicinal.mechanisms.goods._evaluation.searched_optimum import PriceSearchProblem
+from vicinal.mechanisms.goods._protocol.level_floors import (
+    find_level_origins,
+    has_level_floor,
+    read_level_floors,
+)
 from vicinal.mechanisms.goods._protocol.price_search.participant import equal_share
 from vicinal.mechanisms.goods._protocol.scales import (
     compute_scales_centrally,
@@ -142,10 +147,15 @@ class OutcomeChecks:
         if self.rules.get("at_most"):
             nearby = limit_reach(utility, x) if has_joint_limits(self.rules) else utility
             share = np.minimum(share, nearby.demand(np.zeros(utility.goods)))
+        if self.public:
+            share = find_level_origins(self.rules)
         if isinstance(utility, BoundedUtility) and not utility.allows(share):
             return None
         payoff = utility.value(x) - tax
-        return (utility.value(share) - payoff) / max(self.money, abs(payoff))
+        outside = utility.value(share)
+        if self.public:  # no agent can avoid its price for the level at which the search sets out
+            outside -= float(share @ self.optimum.prices[agent])
+        return (outside - payoff) / max(self.money, abs(payoff))
 
     def check_individual_rationality(self) -> Check:
         """Check that no agent is worse off than with a free equal share, or with no public good."""
@@ -160,6 +170,8 @@ class OutcomeChecks:
             )
         worst, agent = max(losses)
         outside = "no public good" if self.public else "a free equal share"
+        if self.public and find_level_origins(self.rules).any():
+            outside = "the floor at its own price"
         reason = f"largest relative loss against {outside} ({agent})"
         if excluded := len(self.utilities) - len(losses):
             reason += (
@@ -174,7 +186,8 @@ class OutcomeChecks:
             return inapplicable(CENTRAL_SOLVER, "utilities of several goods are checked by their values")
         try:
             if self.public:
-                best = convex_planner.solve_public_good(private, rules["features"])
+                floors = read_level_floors(rules) if has_level_floor(rules) else None
+                best = convex_planner.solve_public_good(private, rules["features"], floors)
             else:
                 capacities = np.array(rules["capacities"], dtype=np.float64)
                 best = convex_planner.solve_private_goods(private, capacities, at_most="at_most" in rules)

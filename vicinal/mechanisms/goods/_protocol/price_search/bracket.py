@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
+from vicinal.mechanisms.goods._protocol.level_floors import find_level_origins, read_level_floors
 from vicinal.mechanisms.goods._protocol.scales import share_bounds
 
 if TYPE_CHECKING:
@@ -53,7 +54,9 @@ class _PriceBracket:
 
     Args:
         is_guess: whether ``unit`` may be off by many orders, so that it must not limit the search.
-        is_floored_level: whether the root is the level of a public good that cannot be negative.
+        floor: the least level of a public good, which is at most 0.
+        has_fitted_slopes: whether the replies are the slopes of functions.
+        origin: the level that the position 0 stands for. Its rounding limits the resolution.
     """
 
     def __init__(
@@ -62,20 +65,29 @@ class _PriceBracket:
         unit: float,
         at_most: bool,
         is_guess: bool = False,
-        is_floored_level: bool = False,
+        floor: float = -math.inf,
+        has_fitted_slopes: bool = False,
+        origin: float = 0.0,
     ) -> None:
         self.resolution = _MIN_ROOT_RATIO * (min(unit, 1.0) if is_guess else unit)
+        self.resolution = max(self.resolution, _RESOLUTION * origin)
         self.reach = _MAX_ROOT_RATIO * (max(unit, 1.0) if is_guess else unit)
         self.target = target
         self.unit = unit
-        self.at_most = at_most or is_floored_level
-        self.is_floored_level = is_floored_level
+        self.at_most = at_most or floor == 0.0
+        self.floor = floor
+        self.has_fitted_slopes = has_fitted_slopes
+        self.is_at_floor = False
         self.direction = 0.0
         self.near: _EvaluatedCandidate | None = None
         self.far: _EvaluatedCandidate | None = None
         self.done = False
 
     def candidates(self) -> Vector:
+        points = self._spread_candidates()
+        return np.maximum(points, self.floor) if self.floor < 0.0 else points
+
+    def _spread_candidates(self) -> Vector:
         near, far = self.near, self.far
         if near is None:
             half = CANDIDATES_PER_BATCH // 2
@@ -101,6 +113,7 @@ class _PriceBracket:
             if self.direction == 0.0 or (self.at_most and self.direction < 0.0):
                 self.direction = 0.0
                 self.far = self.near
+                self.is_at_floor = self.floor == 0.0
                 self.done = True
                 return
         for point in sorted(points, key=lambda point: abs(point.position)):
@@ -110,7 +123,10 @@ class _PriceBracket:
                 self.far = point
                 break
             self.near = point
-        if self.far is None:
+        if self.far is None and self.direction < 0.0 and self.near.position == self.floor:
+            self.far = self.near
+            self.is_at_floor = self.done = True
+        elif self.far is None:
             self.done = not abs(self.near.position) < self.reach
         else:
             width = abs(self.far.position - self.near.position)
@@ -134,8 +150,8 @@ class _PriceBracket:
             if end.total[1] * missing > 0.0:
                 reply = reply + missing * end.reply[1] / end.total[1]
                 break
-        if self.is_floored_level and not self.direction and near.total[2]:
-            # Nobody wants the good at personal prices above the marginal values, and these add up to zero.
+        if self.is_at_floor and near.total[2]:
+            # Nobody wants more at personal prices above the marginal values, and these add up to zero.
             reply = reply + missing * near.reply[2] / near.total[2]
         if self.done and near.position == 0.0:
             return 0.0, reply
@@ -152,7 +168,7 @@ class _PriceBracket:
         if infinite:
             return math.copysign(1.0, infinite)
         excess = finite - self.target
-        resolution = _FIRST_UNIT_RESOLUTION if self.is_floored_level and not point.position else _RESOLUTION
+        resolution = _FIRST_UNIT_RESOLUTION if self.has_fitted_slopes and not point.position else _RESOLUTION
         return math.copysign(1.0, excess) if abs(excess) > resolution * size else 0.0
 
     def _fraction(self, near: _EvaluatedCandidate, far: _EvaluatedCandidate, slack: float = 0.0) -> float:
@@ -173,9 +189,14 @@ class RootSearch:
         targets = rules.get("capacities", [0.0] * len(units))
         at_most = bool(rules.get("at_most"))
         is_guess = bool(rules.get("unscaled_level") and rules.get("own_scales"))
+        has_fitted_slopes = bool(rules.get("unscaled_level"))
+        self._origins = find_level_origins(rules) if self._public else np.zeros(len(units))
+        floors = read_level_floors(rules) if self._public else np.full(len(units), -math.inf)
         self._brackets = [
-            _PriceBracket(c, unit, at_most, is_guess, bool(rules.get("unscaled_level")))
-            for c, unit in zip(targets, units, strict=True)
+            _PriceBracket(c, max(unit, origin), at_most, is_guess, floor - origin, has_fitted_slopes, origin)
+            for c, unit, floor, origin in zip(
+                targets, units, floors.tolist(), self._origins.tolist(), strict=True
+            )
         ]
 
     @property
@@ -197,7 +218,8 @@ class RootSearch:
         """Return the prices (or levels of a public good) to try next, with one row per candidate and one
         column per good.
         """
-        return np.column_stack([bracket.candidates() for bracket in self._brackets])
+        positions = np.column_stack([bracket.candidates() for bracket in self._brackets])
+        return np.asarray(positions + self._origins)
 
     def narrow(self, candidates: Matrix, total: Matrix, replies: Matrix) -> None:
         """Shrink each good's search interval, given the agents' replies to the candidate prices.
@@ -205,18 +227,17 @@ class RootSearch:
         For a public good, the candidates are levels of the good. ``total`` is the sum of all replies and
         ``replies`` is this agent's. Both have the shape that ``evaluate_candidates`` returns.
         """
+        positions = candidates - self._origins
         for k, bracket in enumerate(self._brackets):
             if not bracket.done:
-                bracket.narrow(
-                    list(map(_EvaluatedCandidate, candidates[:, k].tolist(), total[k], replies[k]))
-                )
+                bracket.narrow(list(map(_EvaluatedCandidate, positions[:, k].tolist(), total[k], replies[k])))
 
     def estimate(self) -> tuple[Vector, Matrix]:
         """Return each good's estimated price and this agent's demand at that price. For a public good, return
         the estimated levels and this agent's marginal values.
         """
         roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
-        return np.array(roots), np.array(replies)
+        return np.array(roots) + self._origins, np.array(replies)
 
     def used_capacities(self) -> Vector:
         """Return how much of each capacity the agents use: all of it, unless the price is 0."""
