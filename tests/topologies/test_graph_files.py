@@ -244,6 +244,24 @@ def test_graph_file_reads_the_same_in_every_encoding(tmp_path, name, content, en
     assert scenario.labels == {"Koln": "Köln"}
 
 
+@pytest.mark.parametrize(
+    ("declared", "saved"), [("UTF-8", "cp1252"), ("EUC-JP", "euc-jp"), ("ansi", "cp1252")]
+)
+def test_xml_that_the_parser_cannot_decode_takes_the_key_encoding(tmp_path, declared, saved):
+    content = graphml(xml_nodes("ö", "b", "c") + xml_edges("öb", "bc"), encoding=declared).encode(saved)
+    with pytest.raises(ScenarioError, match=r"line \d.*topology\.encoding"):
+        load(tmp_path, "g.graphml", content)
+    assert "ö" in load(tmp_path, "g.graphml", content, encoding=saved).nodes.values()
+
+
+@pytest.mark.parametrize(
+    ("declared", "saved"), [("UTF-16", "utf-8"), ("UTF-8", "utf-16"), ("ISO-8859-1", "utf-8")]
+)
+def test_xml_that_was_saved_again_in_unicode_outranks_its_declaration(tmp_path, declared, saved):
+    content = graphml(xml_nodes("ö", "b", "c") + xml_edges("öb", "bc"), encoding=declared).encode(saved)
+    assert "ö" in load(tmp_path, "g.graphml", content).nodes.values()
+
+
 def test_xml_encoding_declaration_is_honoured(tmp_path):
     content = graphml(xml_nodes("ö", "b", "c") + xml_edges("öb", "bc"), encoding="ISO-8859-1")
     assert load(tmp_path, "g.graphml", content.encode("latin-1")).labels == {"o": "ö"}

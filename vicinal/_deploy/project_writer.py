@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from vicinal._base.spelling import spell_option
 from vicinal._results.record.run_files.files import write_file_atomically
 from vicinal.errors import UserError
+from vicinal.topologies._files.text_decoding import decode_text
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -93,15 +94,19 @@ def list_files(folder: Path) -> set[str]:
 def read_variable(path: Path, name: str) -> str | None:
     """Return a variable's last value in a file such as ``.env``, without quotes or a comment, or None."""
     content = path.read_bytes() if os.path.isfile(path) and os.access(path, os.R_OK) else b""
-    for line in reversed(content.removeprefix(codecs.BOM_UTF8).splitlines()):
+    for line in reversed(_decode(content).split("\n")):
         if _assigns(line, name):
-            _, value = re.split("[=:]", line.decode(errors="replace"), maxsplit=1)
+            _, value = re.split("[=:]", line, maxsplit=1)
             return re.sub(r"\s#.*", "", value).strip().strip("'\"")
     return None
 
 
-def _assigns(line: bytes, name: str) -> bool:
-    return re.match(rf"\s*(export\s+)?{re.escape(name)}\s*[=:]".encode(), line) is not None
+def _decode(content: bytes) -> str:
+    return decode_text(content, errors="replace")  # vicinal's own lines are ASCII
+
+
+def _assigns(line: str, name: str) -> bool:
+    return re.match(rf"\s*(export\s+)?{re.escape(name)}\s*[=:]", line) is not None
 
 
 def _require_editable(path: Path) -> None:
@@ -115,8 +120,8 @@ def _require_editable(path: Path) -> None:
 
 def _add_missing_lines(path: Path, lines: Sequence[str]) -> None:
     content = path.read_bytes() if path.exists() else b""
-    present = {line.rstrip() for line in content.removeprefix(codecs.BOM_UTF8).splitlines()}
-    missing = [line for line in lines if line.encode() not in present]
+    present = {line.rstrip() for line in _decode(content).split("\n")}
+    missing = [line for line in lines if line not in present]
     if missing:
         write_file_atomically(path, _append_lines(content, missing))
 
@@ -124,11 +129,10 @@ def _add_missing_lines(path: Path, lines: Sequence[str]) -> None:
 def _set_variables(path: Path, variables: Mapping[str, str | None]) -> None:
     """Replace the lines that assign the variables, and keep every other byte."""
     content = path.read_bytes() if path.exists() else b""
-    mark = codecs.BOM_UTF8 if content.startswith(codecs.BOM_UTF8) else b""
-    lines = content.removeprefix(mark).splitlines(keepends=True)
-    kept = b"".join(line for line in lines if not any(_assigns(line, name) for name in variables))
+    lines = content.splitlines(keepends=True)
+    kept = b"".join(line for line in lines if not any(_assigns(_decode(line), name) for name in variables))
     added = [f"{name}={value}" for name, value in variables.items() if value is not None]
-    write_file_atomically(path, mark + _append_lines(kept, added))
+    write_file_atomically(path, _append_lines(kept, added))
 
 
 def _append_lines(content: bytes, lines: Sequence[str]) -> bytes:

@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from vicinal.node._user_code.scripts.sources import list_nodes
+from vicinal.node._user_code.scripts.sources import decode_python_files, list_nodes
 from vicinal.node.secret_values import (
     SECRET_VALUES_FILE,
     SecretValues,
@@ -123,8 +123,7 @@ def read_secrets_of_code(bundle: UserCodeBundle) -> dict[str, str]:
     """
     if (reader := bundle.full_imports.get(SecretValues.__module__)) is None:
         return {}
-    sources = (code for name, code in bundle.contents.items() if name.endswith(".py"))
-    nodes = (node for code in sources for node in list_nodes(code.decode(errors="replace").lstrip("\ufeff")))
+    nodes = (node for code in decode_python_files(bundle.contents) for node in list_nodes(code))
     literals = {node.value for node in nodes if isinstance(node, ast.Constant)}
     values = read_secret_values(locate_secret_values(reader))
     return {name: value for name, value in values.items() if name in literals}

@@ -7,6 +7,8 @@ import linecache
 import sys
 import warnings
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from importlib.util import decode_source
 from types import CodeType
 from typing import Any, NamedTuple
 
@@ -172,6 +174,14 @@ def list_sources(scope: Mapping[str, Any]) -> list[str]:
     """Return the text of a module's file, and the cells of IPython's history with their magics translated."""
     files = [_read_file(scope["__file__"])] if scope.get("__file__") else []
     return [*files, *scope.get("_ih", ())]
+
+
+def decode_python_files(files: Mapping[str, bytes]) -> Iterator[str]:
+    """Yield the text of each module among these files. One that Python could not import has none."""
+    for name, content in files.items():
+        if name.endswith(".py"):
+            with suppress(SyntaxError, UnicodeDecodeError):
+                yield decode_source(content)
 
 
 def list_nodes(source: str) -> Iterator[ast.AST]:

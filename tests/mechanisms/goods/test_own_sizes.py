@@ -14,7 +14,7 @@ from tests.mechanisms.coarse import list_coarse_answers
 from vicinal._results.judge.run_loading import load_recorded_run
 from vicinal.mechanisms.goods import mechanism as goods
 from vicinal.mechanisms.goods._protocol.scales import without_own_scales
-from vicinal.mechanisms.goods._scenario import scalar_ranges
+from vicinal.mechanisms.goods._scenario import level_ranges
 from vicinal.mechanisms.summary import mechanism as summary
 from vicinal.runner._check.run_checks import verify_run_directory
 
@@ -67,7 +67,7 @@ def test_a_level_is_right_however_poor_the_first_guess(mechanism, problem):
 
 
 def test_the_check_of_slopes_fails_a_fit_whose_range_hides_a_small_benefit(monkeypatch):
-    monkeypatch.setattr(scalar_ranges, "find_narrower_range", lambda utility: None)
+    monkeypatch.setattr(level_ranges, "find_narrower_range", lambda utility: None)
     assert "slopes" in list_failures(run("public-goods", SMALL_BENEFIT).checks)
 
 

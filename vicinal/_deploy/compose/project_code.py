@@ -26,6 +26,7 @@ from vicinal.node._user_code.scripts.main_guard import is_script_unguarded
 from vicinal.node._user_code.scripts.secret_texts import read_secrets_of_code
 from vicinal.node._user_code.scripts.shared_parts import is_changed_through_another, list_split_variables
 from vicinal.node._user_code.scripts.source_module import USE_MODULE, ModuleWriter
+from vicinal.node._user_code.scripts.sources import decode_python_files
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.variables import AgentCode, list_bound_values
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
@@ -176,13 +177,13 @@ def _describe_written_code(module: str, writer: ModuleWriter, bundle: UserCodeBu
     """Yield notices on how the project's code differs from the running program."""
     if names := ", ".join(writer.written_variables):
         yield Notice("interpreted-input", f"{module}.py states the present value of {names}")
-    code = b"\n".join(bundle.contents.values()).decode(errors="replace")
+    code = "\n".join(decode_python_files(bundle.contents))
     yield from surroundings.describe_lost_settings(bundle.imports, code)
 
 
 def _allow_handed_out_texts(secrets: SecretTexts, files: Mapping[str, bytes], paths: Sequence[str]) -> None:
     """Let the scenario repeat the texts in the code and the names of its objects, which are public anyway."""
-    secrets.allow_literals(x.decode(errors="replace") for name, x in files.items() if name.endswith(".py"))
+    secrets.allow_literals(decode_python_files(files))
     secrets.allow(paths)
 
 

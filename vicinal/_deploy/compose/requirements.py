@@ -4,13 +4,13 @@ pip interprets the file during the build. This module only removes vicinal itsel
 lists, and refuses what a build cannot reach.
 """
 
-import json
 import re
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from vicinal._base.spelling import choose_spelling
 from vicinal.errors import UserError
+from vicinal.topologies._files.text_decoding import decode_text
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -75,4 +75,4 @@ def _read_text(path: Path) -> str:
         raise UserError(f"--requirements {path}: {error.strerror}; expected a requirements file") from None
     # `pip freeze > FILE` writes UTF-16 in Windows PowerShell. Only comments have characters outside ASCII, so
     # a code page does not matter.
-    return data.decode(json.detect_encoding(data), "replace")
+    return decode_text(data, errors="replace")

@@ -25,7 +25,7 @@ def choose_sections(loaded: LoadedScenario, stated: str) -> dict[str, Any]:
     Args:
         stated: the scenario's text without defaults. It lacks the overrides of a scenario's file.
     """
-    text = stated.lstrip("\ufeff \t\r\n")
+    text = stated.lstrip()
     data: dict[str, Any] = json.loads(text) if text.startswith("{") else tomllib.loads(text)
     data["seed"] = loaded.spec.seed
     if loaded.spec.record.trace is not None:
