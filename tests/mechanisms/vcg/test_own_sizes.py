@@ -25,7 +25,9 @@ def run(scenario):
 def public_good(zero, weights=(1.0, 1.0, 2.0), **mechanism):
     """Return agents who each lose their weight times the squared distance from their wish."""
     utilities = {i: (-w, 2 * w * (zero + wish)) for i, w, wish in zip("abc", weights, WISHES, strict=True)}
-    return problems.goods(utilities, {"kind": "public-goods"}, name="public-goods", **mechanism)
+    return problems.goods(
+        utilities, {"kind": "public-goods", "floor": "none"}, name="public-goods", **mechanism
+    )
 
 
 def list_clarke_taxes(weights=(1.0, 1.0, 2.0)):
