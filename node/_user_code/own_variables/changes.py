@@ -4,6 +4,7 @@ import functools
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node._user_code.own_variables.places import count_entries
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.digests import digest_value
 
@@ -12,7 +13,8 @@ if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
     from vicinal.node._user_code.own_variables.places import Place
 
-_FIRST_STEPS = 64  # of all agents together, after each of which copies are compared; a plain choice
+# After so many steps of all agents together, only a copy whose outline changes is compared. A plain choice.
+_FIRST_STEPS = 64
 
 
 class CopyComparison:
@@ -40,22 +42,27 @@ class CopyComparison:
         self._is_users = is_users
         self._steps = 0
 
-    def watch_first_steps(self, variables: OwnVariables, slots: Mapping[Place, Slot]) -> None:
-        """Compare an agent's copies after its first steps, to find a change that it undoes later."""
-        if self.places and self._steps < _FIRST_STEPS:
-            variables.after_step = functools.partial(self._compare_after_step, slots)
+    def watch_steps(self, variables: OwnVariables, slots: Mapping[Place, Slot]) -> None:
+        """Look at an agent's copies after each of its steps, to find a change that it undoes later."""
+        if self.places:
+            outlines = {place: _outline(slots[place].value) for place in self.places}
+            variables.after_step = functools.partial(self._look_after_step, slots, outlines)
 
-    def _compare_after_step(self, slots: Mapping[Place, Slot], variables: OwnVariables) -> None:
+    def _look_after_step(self, slots: Mapping[Place, Slot], outlines: dict[Place, object]) -> None:
         self._steps += 1
-        if self._steps >= _FIRST_STEPS:
-            variables.after_step = None
-        self.compare(slots)
+        for place, before in outlines.items():
+            outlines[place] = _outline(slots[place].value)
+            if self._steps <= _FIRST_STEPS or outlines[place] != before:
+                self._compare_copy(place, slots[place].value)
 
     def compare(self, slots: Mapping[Place, Slot]) -> None:
         """Add to ``differing`` what one agent has changed."""
         for place in self.places:
-            if place.label not in self.differing and not self._is_unchanged(place, slots[place].value):
-                self.differing.add(place.label)
+            self._compare_copy(place, slots[place].value)
+
+    def _compare_copy(self, place: Place, value: object) -> None:
+        if place.label not in self.differing and not self._is_unchanged(place, value):
+            self.differing.add(place.label)
 
     def _is_unchanged(self, place: Place, value: object) -> bool:
         original = self._originals[place]
@@ -70,6 +77,11 @@ class CopyComparison:
         if now.checksums != first.checksums:
             return False
         return now.data == first.data or _are_alike(fresh, value, self._is_users)
+
+
+def _outline(value: object) -> object:
+    """Return what shows at once that a variable has another value, or has gained or lost entries."""
+    return id(value), count_entries(value)
 
 
 def _are_alike(first: object, second: object, is_users: Callable[[type], bool]) -> bool:

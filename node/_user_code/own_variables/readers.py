@@ -106,10 +106,12 @@ class Readers:
                 self._add_value(value, is_whole="." not in use.tail or "__dict__" in use.tail)
 
     def _add_value(self, value: object, *, is_whole: bool) -> None:
-        if callable(value) and id(value) in self._followed:
-            return
+        if is_whole and id(value) in self._followed and not isinstance(value, type):
+            return  # as when an agent is passed to another run
         for part in list_parts(value, self._is_users if is_whole else lambda cls: False):
             if (wrapped := list_wrapped(part)) is not None:
+                if type(part) is FunctionType:
+                    self._holders[id(vars(part))] = vars(part)
                 if id(part) not in self._followed:
                     self._followed[id(part)] = part
                     self._add_function(part, wrapped)

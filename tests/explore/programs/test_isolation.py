@@ -25,7 +25,7 @@ from vicinal.agents import mqtt_broker, run_program
 posix = pytest.mark.skipif(os.name != "posix", reason="needs fcntl, uname or Unix sockets")
 
 
-def run_twice_in_two_agents(program):
+def run_twice_in_two_agents(program, **options):
     """Return the agents' exit codes. Each has crashed once, while the other was running."""
 
     async def agent(node):
@@ -35,7 +35,7 @@ def run_twice_in_two_agents(program):
             return error.code
 
     faults = {"event": crash(0.2, "a", 0.1)["event"] + crash(0.4, "b", 0.1)["event"]}
-    return Simulation([("a", "b")], agent, intercept=True, faults=faults).run().results
+    return Simulation([("a", "b")], agent, intercept=True, faults=faults, **options).run().results
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_a_lock_against_a_second_instance_stops_only_its_own_start():
         fcntl.flock(second, fcntl.LOCK_EX)
         return round(time.monotonic() - start)
 
-    assert run_twice_in_two_agents(main) == {"a": 1, "b": 1}
+    assert run_twice_in_two_agents(main, variables={"kept": "shared"}) == {"a": 1, "b": 1}
     with Path("lock").open() as file:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     for descriptor in kept:

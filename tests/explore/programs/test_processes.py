@@ -252,7 +252,7 @@ def test_a_crash_unwinds_threads_and_tasks_and_frees_a_shared_lock():
             with contextlib.suppress(BaseException):
                 time.sleep(1)
 
-    simulate(main, faults=crash(2)).run()
+    simulate(main, faults=crash(2), variables={"main.shared": "own"}).run()
     assert unwound == [2, 10]
 
 

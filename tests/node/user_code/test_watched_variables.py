@@ -1,5 +1,7 @@
 """A call fails if agents change their copies of a variable that something else could look at."""
 
+import asyncio
+import heapq
 import json
 import linecache
 import subprocess
@@ -58,6 +60,83 @@ def test_a_variable_that_the_caller_reads_afterwards_must_be_declared():
     assert decisions == {}
     assert run(decide, variables={"decisions": "shared"}).passed
     assert decisions == {0: 0, 1: 1}
+
+
+MONITORS = """
+import heapq, sys, pytest
+INSIDE, FAULTS = [], []
+class Monitor:
+    has_failed = False
+    @classmethod
+    def note(monitor): monitor.has_failed = True
+def protocol(config):
+    if INSIDE: {report}
+    INSIDE.append(config.agent)
+    yield Say(0)
+def is_clean():
+    return {check}
+"""
+
+
+@pytest.mark.parametrize(
+    ("report", "check"),
+    [
+        ("raise RuntimeError", "True"),
+        ("pytest.fail()", "True"),
+        ("sys.exit(1)", "True"),
+        ("np.testing.assert_equal(INSIDE, [])", "True"),
+        ("FAULTS.append(1)", "not FAULTS"),
+        ("heapq.heappush(FAULTS, 1)", "not FAULTS"),
+        ("Monitor.note()", "not Monitor.has_failed"),
+    ],
+)
+def test_a_monitor_is_asked_about_however_it_would_report(user_module, report, check):
+    module = user_module(MONITORS.format(report=report, check=check))
+    protocol, is_clean = module.protocol, module.is_clean
+    assert "INSIDE" in run(protocol).verdict
+    assert is_clean()
+
+
+def test_an_attribute_of_the_agent_itself_is_asked_about():
+    class Candidate:
+        leaders = []  # noqa: RUF012
+
+        async def run(self, node):
+            Candidate.leaders.append(len(Candidate.leaders))
+
+    def count(config):
+        count.calls = max(count.calls, 1)
+        yield vicinal.Say(0)
+
+    count.calls = 0
+    assert "Candidate.leaders" in vicinal.run(PAIR, Candidate, virtual=True, out=False).verdict
+    assert "count.calls" in run(count).verdict
+    assert (Candidate.leaders, count.calls) == ([], 0)
+
+
+def test_a_hidden_change_is_found_although_it_comes_late_and_is_undone():
+    holders = [-1]
+
+    async def agent(node):
+        for _ in range(100):
+            await asyncio.sleep(0.01)
+        heapq.heappush(holders, node.id)
+        await asyncio.sleep(0.3)
+        list.pop(holders)
+
+    with pytest.raises(vicinal.Failure, match="its own copy of holders"):
+        vicinal.Simulation(PAIR, agent).run()
+
+
+def test_a_condition_sees_a_shared_variable_under_its_own_name_in_a_search(user_module):
+    module = user_module("HOLDERS = set()\nasync def agent(node):\n    HOLDERS.add(len(HOLDERS))")
+    agent, holders = module.agent, module.HOLDERS
+
+    def one_holder(net):
+        return len(holders) <= 1
+
+    with pytest.raises(vicinal.Failure, match=r"^one_holder"):
+        vicinal.search(PAIR, agent, seeds=2, always=[one_holder], variables={"HOLDERS": "shared"})
 
 
 def test_ignoring_other_shared_state_does_not_silence_the_question():
@@ -198,6 +277,49 @@ def test_a_metric_sees_only_what_the_agents_of_its_own_run_have_added(user_modul
     assert list(rows["notes"]) == [2, 2, 2]
 
 
+@pytest.mark.parametrize("jobs", JOBS)
+def test_a_scripts_metric_sees_the_variables_of_its_agents(jobs):
+    log, inside = [], 0
+
+    def enter(config):
+        nonlocal inside
+        inside += 1
+        log.append(inside)
+        yield vicinal.Say(0)
+
+    def measure(result, seed):
+        return {"peak": max(log), "inside": inside, "own": seed}
+
+    options = {"seeds": 3, "jobs": jobs, "lockstep": True, "variables": {"inside": "shared"}}
+    rows = vicinal.sweep(PAIR, enter, metrics=measure, **options)
+    assert rows[["peak", "inside", "own"]].values.tolist() == [[2, 2, seed] for seed in range(3)]
+
+
+def test_a_metric_must_name_the_list_that_agents_fill():
+    log = []
+    logs = {"all": log}
+
+    def note(config):
+        log.append(1)
+        yield vicinal.Say(0)
+
+    with pytest.raises(vicinal.UserError, match="metrics: reaches log only inside another value"):
+        vicinal.sweep(PAIR, note, lockstep=True, metrics=lambda result: {"notes": len(logs["all"])})
+    rows = vicinal.sweep(PAIR, note, seeds=1, lockstep=True, metrics=lambda result: {"notes": len(log)})
+    assert list(rows["notes"]) == [2]
+
+
+def test_a_sweep_asks_about_an_empty_list_that_a_metric_reads():
+    heap = []
+
+    def push(config):
+        heapq.heappush(heap, config.agent)
+        yield vicinal.Say(0)
+
+    with pytest.raises(vicinal.UserError, match="its own copy of heap"):
+        vicinal.sweep(PAIR, push, lockstep=True, metrics=lambda result: {"size": len(heap)})
+
+
 def test_a_list_that_is_read_after_a_sweep_needs_one_job():
     log, of_run = [], []
 
@@ -209,7 +331,7 @@ def test_a_list_that_is_read_after_a_sweep_needs_one_job():
     options = {"seeds": 3, "lockstep": True}
     with pytest.raises(vicinal.UserError, match=r"a new copy of log.*use one job"):
         vicinal.sweep(PAIR, note, jobs=2, **options)
-    rows = vicinal.sweep(PAIR, note, jobs=1, metrics=lambda result: {"notes": len(of_run)}, **options)
+    rows = vicinal.sweep(PAIR, note, jobs=1, metrics=lambda result, seed: {"notes": len(of_run)}, **options)
     assert (list(rows["notes"]), len(log)) == ([2, 2, 2], 6)
 
 

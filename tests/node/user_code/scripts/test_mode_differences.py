@@ -28,7 +28,7 @@ def delegate(config):
 )
 def test_each_agent_has_its_own_attributes_in_a_bound_object(script, protocol):
     main = script(f"{COUNTER}counter = Counter(1); method = counter.count; protocol = {protocol}")
-    result = vicinal.run(PAIR, main.protocol, lockstep=True)
+    result = vicinal.run(PAIR, main.protocol, lockstep=True, variables={"total": "own"})
     assert (result.values, result.notices, main.counter.total) == ({"a": 1, "b": 1}, [], 0)
 
 

@@ -16,7 +16,6 @@ from vicinal._base.notice import Notice, name_of, reword
 from vicinal._base.spelling import spell_option
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.notices import WARN_AT_ONCE, log_notice
-from vicinal._caller.scenario_variables import renew_variables
 from vicinal._caller.threads.hidden_interrupts import reveal_interrupt
 from vicinal._functions.agent_sample import AGENT_SAMPLE, count_sample
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES, collect_convergence_notices
@@ -41,6 +40,7 @@ from vicinal._studies.sweep.planning.grid import load_cell_scenario, quote_liter
 from vicinal._studies.sweep.running.idle_rules import RETURNED_KEY, digest_returned_values
 from vicinal._studies.sweep.running.measurement import measure_scenario
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
+from vicinal._studies.sweep.running.sweep_variables import SweepVariables
 from vicinal.errors import Interrupted, RunFailed, UserError
 from vicinal.node._user_code.imports import import_object
 from vicinal.node._values.own_graph import READS
@@ -92,7 +92,7 @@ class SweepPlan:
         ignored_notices: the names in ``notices.ignore``, which the scenarios of the runs lack.
         to_tolerance: whether to record the runs of consensus for ``rounds_to_tolerance``, which takes time.
         metrics: as in ``InlineScenario``, for the run at hand.
-        renewed_variables: the labels of the variables of which each run gets one new copy for all its agents.
+        variables: how the runs treat the variables that all their agents have in common.
     """
 
     source: SweepSource
@@ -107,7 +107,7 @@ class SweepPlan:
     ignored_notices: tuple[str, ...] = ()
     to_tolerance: bool = False
     metrics: str | None = None
-    renewed_variables: tuple[str, ...] = field(default=(), compare=False)
+    variables: SweepVariables = field(default_factory=SweepVariables, compare=False)
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -169,7 +169,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             if not loaded._runs_function:
                 row |= dict.fromkeys((*MECHANISM_METRICS, *loaded.family.measures))
             notices += list_input_notices(loaded)
-            with renew_variables(loaded, plan.renewed_variables):
+            with plan.variables.renew(loaded):
                 result = _enter_metrics(
                     row, loaded, plan, lambda: stopped() or is_interrupted(), notices.append
                 )
@@ -221,7 +221,9 @@ def _enter_metrics(
     if loaded._runs_function:
         metrics = {name: x for name, x in metrics.items() if name not in MECHANISM_METRICS}
     if plan.metrics is not None:
-        metrics |= import_object(plan.metrics)(result, {*list_result_columns(loaded), *metrics, *row})
+        compute = import_object(plan.metrics)
+        with plan.variables.show_to_metrics(loaded, compute):
+            metrics |= compute(result, {*list_result_columns(loaded), *metrics, *row})
     row |= metrics | _name_method(result)
     if counts or plan.to_tolerance:
         row.setdefault("rounds_to_tolerance", result.numbers.get("rounds_to_tolerance"))

@@ -1,0 +1,136 @@
+"""The variables that all agents of a run have in common, over the runs of a sweep."""
+
+import threading
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal._caller.scenario_code import list_scenario_agent_code
+from vicinal._caller.scenario_variables import (
+    find_variables,
+    find_watchers,
+    list_scenario_conditions,
+    refuse_faults,
+    require_known_variables,
+    select_distinct,
+)
+from vicinal.errors import UserError
+from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
+
+if TYPE_CHECKING:
+    from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.own_variables.variables import Variables
+    from vicinal.topologies import LoadedScenario
+
+# A variable's label, and how many earlier ones have that too. It is the same in a copy of the code.
+type _Name = tuple[str, int]
+
+
+@dataclass(frozen=True)
+class SweepVariables:
+    """How the runs of a sweep treat the variables of which agents have no copies of their own.
+
+    Attributes:
+        renewed: the labels of those that each run starts anew, so that no row depends on an earlier one.
+        of_metrics: each variable of ``metrics`` that is one of those, with that one. A script's ``metrics``
+            is copied apart from its agents.
+        needs_originals: whether agents add to one that is read after the sweep, as a copy would not be.
+    """
+
+    renewed: frozenset[str] = frozenset()
+    of_metrics: frozenset[tuple[_Name, _Name]] = frozenset()
+    needs_originals: bool = False
+
+    @contextmanager
+    def renew(self, loaded: LoadedScenario) -> Iterator[None]:
+        """Give the run in the ``with`` block new copies of the renewed variables."""
+        slots: list[Slot] = []
+        if self.renewed:
+            variables = find_variables(loaded, dict.fromkeys(self.renewed, "shared"))
+            variables.share_with(list_scenario_conditions(loaded))
+            slots = variables.copy_shared().slots
+        with _swap_in(slots):
+            yield
+
+    @contextmanager
+    def show_to_metrics(self, loaded: LoadedScenario, metrics: object) -> Iterator[None]:
+        """Let ``metrics`` see in the ``with`` block what the run has made of the renewed variables."""
+        slots: list[Slot] = []
+        if self.of_metrics:
+            of_agents = _name_places(find_variables(loaded).places.values())
+            own = _name_places(_list_places(metrics))
+            pairs = ((name, source) for name, source in self.of_metrics if source in of_agents)
+            slots = [Slot(own[name].swap, of_agents[source].read()) for name, source in pairs]
+        with _swap_in(slots):
+            yield
+
+
+def plan_sweep_variables(
+    variants: Sequence[LoadedScenario], metrics: object, *, in_workers: bool
+) -> SweepVariables:
+    """Return what the runs of a sweep need. Raise ``UserError`` if a variable would be read in vain."""
+    require_known_variables(variants)
+    renewed: set[str] = set()
+    of_metrics: set[tuple[_Name, _Name]] = set()
+    needs_originals = False
+    for loaded in filter(list_scenario_agent_code, select_distinct(variants)):
+        variables = find_variables(loaded)
+        watching = find_watchers(loaded, variables)
+        advice = "read it in a function for metrics=, or let the agents return it"
+        notices = [
+            *watching.list_notices_ahead(variables),
+            *watching.list_lost(variables.shared, advice),
+            *watching.list_lost(variables.notes if in_workers else (), f"use one job, {advice}"),
+        ]
+        refuse_faults(loaded, notices)
+        places = {*variables.shared, *(x for x in variables.notes if x.label in watching.read_in_call)}
+        renewed.update(place.label for place in places)
+        if places and metrics is not None:
+            of_metrics.update(_match_places(variables, places, metrics))
+        needs_originals |= any(note.label in watching.read_only_later for note in variables.notes)
+    return SweepVariables(frozenset(renewed), frozenset(of_metrics), needs_originals)
+
+
+def _match_places(variables: Variables, places: set[Place], metrics: object) -> Iterator[tuple[_Name, _Name]]:
+    """Yield the variables of ``metrics`` that are one of the agents' ``places``, each with that one."""
+    from vicinal.node._user_code.own_variables.readers import Readers
+
+    read = Readers(variables).add_functions([metrics]).select(places)
+    own = _name_places(_list_places(metrics))
+    for source, place in _name_places(variables.places.values()).items():
+        if place not in read:
+            continue
+        if not (names := [name for name, other in own.items() if _is_same_variable(place, other)]):
+            raise UserError(
+                f"metrics: reaches {place.label} only inside another value, and so would miss the new copy "
+                "that each run gets; expected that it names the variable, or that the agents return its value"
+            )
+        yield from ((name, source) for name in names)
+
+
+def _is_same_variable(first: Place, second: Place) -> bool:
+    from vicinal.node._user_code.own_variables.copies import is_constant
+
+    return first.key == second.key or (first.read() is second.read() and not is_constant(first.read(), ()))
+
+
+def _list_places(function: object) -> Iterable[Place]:
+    from vicinal.node._user_code.own_variables.places import list_places
+
+    return list_places([function])
+
+
+def _name_places(places: Iterable[Place]) -> dict[_Name, Place]:
+    earlier = Counter[str]()
+    named = {}
+    for place in places:
+        named[place.label, earlier[place.label]] = place
+        earlier[place.label] += 1
+    return named
+
+
+def _swap_in(slots: list[Slot]) -> AbstractContextManager[None]:
+    # The agents may run in another thread, and there need the lock of their variables.
+    return OwnVariables(slots, threading.RLock()).swapped_in()
