@@ -6,7 +6,19 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal._base.system.folder_lock import lock_folder
 from vicinal._base.system.private_folders import make_private_folder, remove_unused_folder
+from vicinal._cli.entry_point import main
+
+NETWORK = """
+name = "street"
+broker.url = "mqtt://127.0.0.1:1883"
+environment = { capacities = [18.0], floor = 0 }
+mechanism.name = "summary"
+topology.edges = [["a", "b"]]
+fallback = { a = 8.0, b = 6.0 }
+decisions.interval = 900
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -68,6 +80,16 @@ def test_a_run_is_not_staged_unless_forced(list_staged, out):
     assert list_staged() == []
     subprocess.run(["git", "add", "-f", inputs.parent], check=True)
     assert inputs.as_posix() in list_staged()
+
+
+@pytest.mark.extended("makes certificates")
+def test_the_logins_and_the_state_of_a_network_are_not_staged(list_staged):
+    Path("draft.toml").write_text(NETWORK)
+    assert main(["network", "init", "draft.toml", "--out", "street", "--no-keys"]) == 0
+    with lock_folder(Path("state"), "in use"):
+        Path("state/ledger.sqlite").write_text("private")
+    assert list(Path("street/logins").glob("*.login"))
+    assert list_staged() == ["draft.toml", "street/network.toml"]
 
 
 def test_no_stored_sample_hides_itself_from_git():
