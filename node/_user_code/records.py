@@ -3,7 +3,10 @@
 import dataclasses
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from types import CodeType
 
 # Where attrs keeps the hash with ``cache_hash``. A hash differs between processes, so it must not travel.
 HASH_CACHE = "_attrs_cached_hash"
@@ -47,3 +50,8 @@ def caches_hash(cls: type) -> bool:
     """Return whether the instances of a class need the attribute ``HASH_CACHE``."""
     code = getattr(cls.__hash__, "__code__", None)
     return code is not None and HASH_CACHE in code.co_names
+
+
+def is_hash_of_attrs(code: CodeType) -> bool:
+    """Return whether attrs has generated this ``__hash__``. A number in it differs in each process."""
+    return code.co_name == "__hash__" and code.co_filename.startswith("<attrs generated")

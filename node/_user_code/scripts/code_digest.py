@@ -35,6 +35,7 @@ from vicinal.node._user_code.classes import NAME_ATTRIBUTE
 from vicinal.node._user_code.importable import import_path_of
 from vicinal.node._user_code.imports import import_object
 from vicinal.node._user_code.modules.bundle import UserCodeBundle, collect_user_files
+from vicinal.node._user_code.records import is_hash_of_attrs
 from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.scripts.assignments import Assignment, list_assigned_variables, list_assignments
 from vicinal.node._user_code.scripts.code_names import list_globals_and_imports, list_possible_imports
@@ -346,7 +347,8 @@ class _Walker:
     def _add_code(self, code: CodeType) -> None:
         self._digest.names.update(code.co_names)
         self._digest.names_in_functions.update(code.co_names)
-        self.add(tuple(getattr(code, part) for part in _CODE_PARTS))
+        parts = ["co_names"] if is_hash_of_attrs(code) else _CODE_PARTS
+        self.add(tuple(getattr(code, part) for part in parts))
 
     def _add_name(self, definition: Any) -> bool:
         """Add the name of a function or class, and return whether that is all, as for a library's."""

@@ -19,6 +19,7 @@ from typing import Any
 
 import numpy as np
 
+from vicinal.node._user_code.records import is_hash_of_attrs
 from vicinal.node._user_code.shared_state.contents import list_member_attributes
 from vicinal.node._user_code.shared_state.variables import read_cell
 from vicinal.node._user_code.source_files import is_users_module
@@ -92,7 +93,7 @@ class _Digester:
         if (home := find_import(value)) and not is_users_module(home[0]):
             return home[0].partition(".")[0], home[1]
         if kind is CodeType:
-            return _list_steps(value)
+            return value.co_names if is_hash_of_attrs(value) else _list_steps(value)
         if kind is FunctionType:
             cells = list(map(read_cell, value.__closure__ or ()))
             return value.__code__, value.__defaults__, value.__kwdefaults__, cells, vars(value)

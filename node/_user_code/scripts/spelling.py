@@ -21,6 +21,7 @@ import networkx as nx
 import numpy as np
 
 from vicinal.errors import UserError
+from vicinal.node._user_code.records import HASH_CACHE
 from vicinal.node._user_code.scripts.builders import build_graph, restore_instance
 from vicinal.node._user_code.scripts.comparison import SCALARS, digest_object, find_import, is_pandas
 from vicinal.node._user_code.source_files import is_bundled, is_users_module
@@ -236,6 +237,8 @@ def _find_call_from_attributes(value: Any) -> _Call:
     state = object.__getstate__(value)  # with slots, it is a pair of tables
     tables: Any = state if isinstance(state, tuple) else [state]
     attributes = {name: part for table in tables for name, part in (table or {}).items()}
+    if HASH_CACHE in attributes:
+        attributes[HASH_CACHE] = None
     if dataclasses.is_dataclass(kind) and not hasattr(kind, "__post_init__"):
         parameters = [field.name for field in dataclasses.fields(kind) if field.init]
         if list(attributes) == parameters:

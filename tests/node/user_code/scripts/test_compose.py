@@ -763,3 +763,17 @@ def test_a_closure_that_reads_a_changing_global_is_refused_until_it_calls_a_func
     with pytest.raises(vicinal.UserError, match=r"change counting\.COUNT.*through a function"):
         case("import counting\nf = counting.make(2)")
     assert_same_values(case("import advised\nf = advised.make(2)")[0])
+
+
+def test_a_frozen_class_of_attrs_is_written_with_its_instance(case):
+    pytest.importorskip("attrs")
+    study, _ = case("""
+        import attrs
+        @attrs.frozen(cache_hash=True)
+        class Tariff:
+            name: str
+        NIGHT = Tariff("night")
+        hash(NIGHT)
+        f = lambda x: NIGHT in {Tariff("night")}
+        """)
+    assert_same_values(study)
