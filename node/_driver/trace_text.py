@@ -121,11 +121,17 @@ def _write_collection(items: Collection[Any], room: int) -> str:
         return f"({_write_items(items, room)}{',' if len(items) == 1 else ''})"
     if isinstance(items, dict):
         return "{" + _write_labelled(((f"{_write(key, room)}: ", x) for key, x in items.items()), room) + "}"
-    if isinstance(items, set | frozenset):  # sorted, because each process has another order
-        are_numbers = all(type(item) in (int, float) for item in items)
-        ordered = sorted(items) if are_numbers else sorted(items, key=lambda item: _write(item, room))
-        return "{" + _write_items(ordered, room) + "}" if items else "set()"
+    if isinstance(items, set | frozenset):
+        return "{" + _write_members(items, room) + "}" if items else "set()"
     return f"[{_write_items(items, room)}]"
+
+
+def _write_members(members: Collection[Any], room: int) -> str:
+    """Write the members of a set in order, because each process has another. Each is written only once."""
+    if room <= 0 or all(type(member) in (int, float) for member in members):
+        return _write_items(sorted(members) if room > 0 else members, room)
+    texts = sorted(_write(member, room - 1) for member in members)
+    return ", ".join(texts[:room])[: room + 1]
 
 
 def _write_items(items: Iterable[Any], room: int) -> str:

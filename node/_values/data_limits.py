@@ -1,5 +1,6 @@
 """Refuse a node, input or result that could not be stored, before anything copies it."""
 
+import contextlib
 import sys
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -57,6 +58,17 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
 def count_encoded_entries(value: object, door: Door) -> int:
     """Return the entries that the encoder would visit, or raise ``RecursionError``. Each takes a byte."""
     return _count_entries(value, door, sys.getrecursionlimit(), expands_lazy_values=False)
+
+
+def spell_value(value: object) -> str:
+    """Return the ``repr`` of a value, unless that would never end or would fail for its depth."""
+    with contextlib.suppress(RecursionError):  # `repr` itself copes with a value that contains itself
+        if count_encoded_entries(value, "result") > MAX_DATA_ENTRIES:
+            return f"<a {type(value).__name__} with too many entries>"
+    try:
+        return repr(value)
+    except RecursionError:
+        return f"<a {type(value).__name__} that is nested too deeply>"
 
 
 def list_if_graph(source: Any) -> object:

@@ -351,4 +351,8 @@ def copy_value(value: Any) -> Any:
     try:
         return decode(encode(value))
     except TypeError, ValueError:
+        pass
+    try:
         return deepcopy(value)
+    except RecursionError:
+        raise ValueError("a value is nested too deeply to be copied; expected flatter data") from None

@@ -133,3 +133,27 @@ def test_a_gap_matches_no_expected_number(wrap, number):
     expected = dict.fromkeys((0, 1), wrap(pd.Series([1.0, number], ["a", "b"])))
     assert run(give_back, expected[0], expected=expected)[0].passed
     assert not run(give_back, wrap(pd.Series([1.0, nan], ["a", "b"])), expected=expected)[0].passed
+
+
+@pytest.mark.parametrize(
+    ("items", "dtype"),
+    [
+        ([1, 2], "Int64"),
+        (["a", "b"], "str"),
+        (["a", "b"], "category"),
+        (["2024-01-01", "2024-01-02"], "M8[s]"),
+    ],
+)
+@pytest.mark.parametrize("wrap", [lambda x: x, lambda x: x.to_frame()], ids=["Series", "frame"])
+def test_a_gap_matches_only_a_gap(items, dtype, wrap):
+    full = wrap(pd.Series(items, ["x", "y"], dtype))
+    gapped = wrap(pd.Series([items[0], None], ["x", "y"], dtype))
+    for returned, expected in [(gapped, gapped), (gapped, full), (full, gapped)]:
+        result, _ = run(give_back, returned, expected={0: expected, 1: expected})
+        assert result.passed == (returned is expected)
+
+
+def test_an_expected_column_of_floats_may_not_hold_nan():
+    frame = pd.DataFrame({"kw": [1.0, nan]})
+    with pytest.raises(vicinal.ScenarioError, match="other than NaN"):
+        run(give_back, frame, expected={0: frame, 1: frame})

@@ -9,6 +9,7 @@ import pytest
 from pydantic import BaseModel
 
 import vicinal
+from vicinal.node._driver.trace_text import describe
 
 PAIR = [(0, 1)]
 
@@ -93,6 +94,36 @@ def test_an_input_is_refused(kind, argument):
     build, text = EXCESSES[kind]
     with pytest.raises(vicinal.ScenarioError, match=text):
         vicinal.run(PAIR, idle, **{argument: {0: build(), 1: 0}}, lockstep=True, out=False)
+
+
+@pytest.mark.parametrize("kind", ["shared dataclasses", "parent", "long chain"])
+def test_a_computed_answer_is_refused(kind):
+    build, text = EXCESSES[kind]
+    with pytest.raises(vicinal.ScenarioError, match=text):
+        vicinal.run(PAIR, idle, private={0: 0, 1: 0}, expected=lambda _: build(), lockstep=True, out=False)
+
+
+@dataclass
+class Shown:
+    first: object = None
+    second: object = None
+
+
+@pytest.mark.parametrize(
+    ("build", "text"),
+    [(lambda: share(Shown), "too many entries"), (lambda: chain(Shown, 3000), "too deeply")],
+)
+def test_a_failed_condition_does_not_spell_such_a_state(build, text):
+    async def keep(node):
+        node.state["x"] = build()
+
+    with pytest.raises(vicinal.Failure, match=text):
+        vicinal.run(PAIR, keep, eventually=[lambda net: False], virtual=True, out=False)
+
+
+def test_a_trace_shows_nested_sets():
+    cluster = chain(lambda x: frozenset({x, "a"}), 40)
+    assert describe(cluster, 20) == "{'a', {'a', {'a', {…"
 
 
 def test_the_input_of_a_mechanism_is_refused():

@@ -3,7 +3,6 @@
 import math
 import sys
 from collections.abc import Iterator, Mapping
-from dataclasses import is_dataclass
 from typing import Any
 
 import numpy as np
@@ -11,8 +10,10 @@ import numpy as np
 from vicinal._functions.answer_labels import add_labels
 from vicinal.interface.errors import ScenarioError
 from vicinal.node._user_code.classes import can_declare, find_name
+from vicinal.node._user_code.records import is_record
 from vicinal.node._values.data_limits import describe_excess
 from vicinal.node._values.instances import KNOWN_TYPES, name_known_type, show_plain
+from vicinal.node._values.pandas_columns import find_nans
 from vicinal.node._values.standard_types import sort_members
 from vicinal.node._values.typed_json import are_plain_scalars, name_keys, pack_input, stays_array
 
@@ -32,7 +33,9 @@ def pack_answer(part: Any) -> Any:
     if hasattr(part, "iloc"):
         # One array would turn a column of integers, which must be equal, into floats, which need not.
         is_matrix = part.ndim > 1 and len(set(part.dtypes)) == 1 and stays_array(part.to_numpy())
-        return add_labels(part, part.to_numpy() if is_matrix else pack_answer(show_plain(part)))
+        if is_matrix and not part.isna().any(axis=None):
+            return add_labels(part, part.to_numpy())
+        return add_labels(part, pack_answer(_list_expected_entries(part)))
     if isinstance(part, float) and math.isnan(part):  # no answer holds one, so it stays to be refused
         return part
     if is_decimal(part) and part.is_finite():  # its places decide whether it must be met exactly
@@ -46,6 +49,25 @@ def pack_answer(part: Any) -> Any:
     if isinstance(part, list | tuple | range):
         return [*part] if are_plain_scalars(part) else [*map(pack_answer, part)]
     return pack_input(part)
+
+
+def _list_expected_entries(table: Any) -> Any:
+    """Return the entries of a Series or a frame, with ``NA`` for a missing text or category.
+
+    Among floats, NaN stays to be refused, because a diverged answer must not confirm a diverged run.
+    """
+    entries = table.to_numpy(object, copy=True)
+    dtypes = table.dtypes if table.ndim > 1 else [table.dtype]
+    may_have_gaps = np.array([dtype.kind not in "fc" for dtype in dtypes], bool)
+    entries[find_nans(entries.ravel()).reshape(entries.shape) & may_have_gaps] = sys.modules["pandas"].NA
+    return entries.tolist()
+
+
+def _is_gap(value: object) -> bool:
+    """Return whether a value is one of those that pandas has for a missing entry."""
+    if isinstance(value, float):
+        return math.isnan(value)
+    return name_known_type(value.__class__) in ("pandas.NAType", "pandas.NaTType")
 
 
 def is_decimal(value: object) -> bool:
@@ -78,7 +100,7 @@ def _is_compared_by_parts(value: Any) -> bool:
         return False
     if name_known_type(cls):
         return not isinstance(show_plain(value), str | bytes | None)
-    is_instance = (can_declare(cls) or is_dataclass(cls)) and not callable(value)
+    is_instance = (can_declare(cls) or is_record(cls)) and not callable(value)
     return is_instance or isinstance(value, np.generic)
 
 
@@ -120,7 +142,8 @@ def can_be_expected(leaf: Any) -> bool:
 def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[float, str]:
     """Return the largest difference between the finite floats of two values, and describe it.
 
-    Lists, tuples and arrays are alike, a set has no order, and keys are compared as text.
+    Lists, tuples and arrays are alike, a set has no order, and keys are compared as text. A gap matches
+    only a gap or None.
 
     Raises:
         Mismatch: with such a description, if anything else differs.
@@ -128,7 +151,11 @@ def measure_difference(returned: Any, target: Any, place: str = "") -> tuple[flo
     returned, target = _to_containers(returned, target), _to_containers(target, returned)
     if (pairs := _pair_parts(returned, target, place)) is not None:
         return max((measure_difference(x, y, f"{place}[{key!r}]") for key, x, y in pairs), default=(0.0, ""))
-    if returned == target:
+    if _is_gap(returned) or _is_gap(target):
+        is_equal = all(x is None or _is_gap(x) for x in (returned, target))
+    else:
+        is_equal = returned == target
+    if is_equal:
         return 0.0, ""
     text = f"{returned!r:.100}{place and f' in entry {place}'}; expected {target!r:.100}"
     are_finite = all(isinstance(x, int | float) and abs(x) <= sys.float_info.max for x in (returned, target))
