@@ -51,6 +51,13 @@ def test_exact_numbers_that_differ_fail_within_the_tolerance(case, is_computed):
     assert result.numbers["error"] <= 1e-6
 
 
+@pytest.mark.parametrize("rows", [1, 2])
+def test_a_computed_frame_keeps_its_column_of_integers(rows):
+    expected = pytest.importorskip("pandas").DataFrame({"stamp": [STAMP] * rows, "share": 0.5})
+    assert run(expected, lambda inputs: expected).passed
+    assert not run(expected.assign(stamp=STAMP + 1), lambda inputs: expected).passed
+
+
 @pytest.mark.parametrize(
     ("returned", "expected"),
     [

@@ -35,9 +35,11 @@ def pack_computed_frame(frame: Any) -> dict[str, Any]:
     Such a function gets the inputs in the graph's order. So if it leaves the rows numbered, they are in that
     order too, even if the nodes are the same numbers in another.
     """
+    # One array would turn a column of integers, which must be equal, into floats, which need not.
+    rows = frame.to_numpy() if len(set(frame.dtypes)) == 1 else frame.to_numpy(object).tolist()
     if len(frame) == 1:
-        return add_labels(frame.iloc[0], frame.iloc[0].tolist())
-    packed = add_labels(frame, frame.to_numpy())
+        return add_labels(frame.iloc[0], frame.to_numpy(object)[0].tolist())
+    packed = add_labels(frame, rows)
     return packed | {_MATRIX_TAG: True} if _is_numbered(packed[LABELS_TAG]) else packed
 
 

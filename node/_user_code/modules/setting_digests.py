@@ -23,7 +23,7 @@ def digest_settings(paths: Iterable[str]) -> dict[str, str]:
     def digest(value: object) -> str:
         return digest_value(value, code.is_users_class)[:_DIGITS]
 
-    digests = {}
+    digests: dict[str, str] = {}
     for module, path, value in list_module_values(code):
         name = ".".join(map(str, (module, *path)))
         if cached := find_cached_function(value):

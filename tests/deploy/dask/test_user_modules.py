@@ -143,6 +143,16 @@ def test_an_editable_install_does_not_hide_data_that_were_sent(url, script, inst
     assert table["mean"].to_pylist() == [13]
 
 
+def test_an_agent_on_a_worker_that_misses_a_relative_file_gets_advice_on_include(url, script, caplog):
+    Path("project/gain.txt").write_text("4")
+    study = script("from pathlib import Path\n" + AGENT.format("int(Path('gain.txt').read_text())"))
+    with contextlib.chdir("project"):
+        assert sweep(study.agent, workers=url)["kept"].to_pylist() == [False]
+        assert "in the scenario's `include`" in caplog.text
+        table = sweep(study.agent, workers=url, overrides={"include": ["gain.txt"]})
+    assert table["mean"].to_pylist() == [4]
+
+
 def test_workers_get_what_the_script_has_set_but_keep_their_own_paths(url, script, caplog):
     Path("project/far_place.py").write_text("from pathlib import Path\nHERE = Path(__file__).parent\nK = 1\n")
     is_own = "far_place.HERE != far_place.Path(config.rules['folder'])"
