@@ -50,6 +50,7 @@ class AgentRow:
         written: column -> its heading in a file and the cell's text.
         stated: the columns whose type the user has stated.
         columns: those of its frame or file in their order, also where its cell is empty.
+        units: heading -> its cell in a file's row of units.
     """
 
     place: str
@@ -58,6 +59,7 @@ class AgentRow:
     written: Mapping[str, tuple[str, str]] = field(default_factory=dict, compare=False)
     stated: Container[str] = field(default=(), compare=False)
     columns: Sequence[str] = field(default=(), compare=False)
+    units: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     def with_empty_cells(self) -> AgentRow:
         """Return the row with None for each empty cell, if it is from a frame or a file."""
@@ -185,7 +187,7 @@ def validate_file_reference(table: object, key: str) -> AgentTableFile:
 def _read_file(
     table: AgentTableFile, folder: Path, key: str, names: set[str], notes: list[str], *, is_positional: bool
 ) -> list[AgentRow]:
-    header, records, separator = read_cells(table, folder, key, notes)
+    header, records, separator, units = read_cells(table, folder, key, notes)
     if key == "capacities" and any(possible_decimal_marks(name) and name != "0" for name in header):
         raise invalid(
             key, f"{table.file}: begins with {format_name_list(header)}", "a header such as good,capacity"
@@ -208,7 +210,7 @@ def _read_file(
     types = _read_stated_types(table, header, headings, key)
     for k, row in enumerate(rows):
         written = {name: (headings[name], cell) for name, cell in row.said.items()}
-        rows[k] = AgentRow(row.place, row.agent, row.said, written, types, columns)
+        rows[k] = AgentRow(row.place, row.agent, row.said, written, types, columns, units)
     convert_cells([(row.place, row.said) for row in rows], table, types, headings, separator, key, notes)
     return rows
 

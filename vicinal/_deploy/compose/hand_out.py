@@ -40,6 +40,7 @@ from vicinal.node._user_code.scripts.secret_texts import SecretTexts
 from vicinal.node.protocol._rules.utility_tables import list_utility_functions
 from vicinal.node.secret_values import SECRET_VALUES_FILE
 from vicinal.runner import api
+from vicinal.topologies._files.text_decoding import decode_text
 from vicinal.topologies._loading.user_objects import is_local_function
 from vicinal.topologies._python_api.agent_argument import list_conditions
 from vicinal.topologies._python_api.function_arguments import expects_graph
@@ -197,9 +198,9 @@ def write_hand_out(
 def _read_written_scenario(stated: str, source: object) -> dict[str, Any]:
     """Return the sections of a scenario that the user has written in TOML, whose texts are literals too."""
     if isinstance(source, str | os.PathLike) and Path(source).suffix == ".toml" and os.path.isfile(source):
-        stated = Path(source).read_text("utf-8", "replace")
+        stated = decode_text(Path(source).read_bytes())
     try:
-        return tomllib.loads(stated.lstrip("\ufeff"))
+        return tomllib.loads(stated)
     except tomllib.TOMLDecodeError:  # vicinal has written it, as JSON
         return {}
 

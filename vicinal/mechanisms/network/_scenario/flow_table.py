@@ -102,7 +102,7 @@ def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, 
 
 def _read_file(table: AgentTableFile, folder: Path, notes: list[str]) -> tuple[dict[str, str], Records]:
     """Return the headings of ``_match_headings``, and the rows. Names stay text, even ``NA`` and ``007``."""
-    header, records, separator = read_cells(table, folder, _KEY, notes)
+    header, records, separator, _ = read_cells(table, folder, _KEY, notes)
     wanted = table.columns if isinstance(table.columns, dict) else {x: x for x in table.columns or header}
     renamed = {new: find_column(old, header, f"{_KEY}.columns") for new, old in wanted.items()}
     if table.agent is not None:
