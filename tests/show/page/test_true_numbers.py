@@ -69,8 +69,19 @@ def test_every_series_can_be_chosen_or_is_named_as_lacking(page, show):
     rules = {"loads": MAX_SERIES - 2, "more": {"x": [1.0] * 50}}
     show(vicinal.run(nx.path_graph(2), record_much, rules=rules, lockstep=True))
     assert page.locator("#tabs button").count() == MAX_SERIES
-    assert page.locator("#below").bounding_box()["height"] >= 160
     assert "lacks x.2 to x.49." in page.inner_text(".table .omitted")
+
+
+def record_long_names(config):
+    for round_ in range(3):
+        yield vicinal.Say(1, record={f"load of the cable in street {k}": round_ for k in range(MAX_SERIES)})
+
+
+def test_many_tabs_leave_the_chart_its_height(page, show):
+    show(vicinal.run(nx.path_graph(2), record_long_names, lockstep=True, plot=False))
+    card, chart = (page.locator(part).bounding_box() for part in (".curves", "#below"))
+    assert chart["height"] >= 160
+    assert chart["y"] + chart["height"] < card["y"] + card["height"]
 
 
 def return_in_two_groups(config):
