@@ -132,6 +132,16 @@ def test_the_page_of_a_run_shows_no_id(start, eyes, served):
     assert_shows_only_names(eyes)
 
 
+def test_an_id_that_looks_like_a_word_is_not_shown_either(eyes):
+    utilities = {"müller": {"theta": [-1], "sigma": [1]}, "jörg": {"theta": [-1], "sigma": [20]}}
+    result = vicinal.run([tuple(utilities)], "private-goods", utilities=utilities, capacities=[1], **OPTIONS)
+    result.save_page("run.html")
+    eyes.open(Path("run.html").resolve().as_uri())
+    text = eyes.page.text_content("#verdict")
+    assert "of müller" in text
+    assert "muller" not in text
+
+
 def test_the_page_of_a_counterexample_shows_no_id(eyes):
     with pytest.raises(vicinal.Failure) as caught:
         vicinal.Simulation(GRAPH, complain).run()

@@ -3,6 +3,7 @@
 import itertools
 import json
 import platform
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -22,7 +23,7 @@ from vicinal._show.page.names_of_ids import NamesOfIds
 from vicinal._show.page.watch import describe_drawing
 from vicinal.errors import UserError
 from vicinal.node._user_code.importable import name_for_display
-from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in
+from vicinal.topologies._graphs.agent_names import name_agent
 from vicinal.topologies._loading.link_ids import name_links
 from vicinal.topologies._sections.fault_effects import Effect, has_effect
 
@@ -210,9 +211,14 @@ def _describe_drawn_agents(
         "shown": len(index_of),
         "unrecorded": [k for i, k in index_of.items() if i not in recorded],
         "labels": {i: labels[i] for i in index_of if i in labels},
-        "roles": {i: name_agents_in(legend.roles[i], link_names) for i in index_of if i in legend.roles},
+        "roles": {i: _name_links_in(legend.roles[i], link_names) for i in index_of if i in legend.roles},
         "givers": [k for i, k in index_of.items() if i in legend.givers],
     }
+
+
+def _name_links_in(role: str, names: Mapping[str, str]) -> str:
+    """Return the description of a role, such as "holds LINK", with names for the ids of links."""
+    return re.sub(r"\d*[A-Za-z_][\w-]*", lambda word: names.get(word[0], word[0]), role)  # a number stays
 
 
 def _describe_shared_links(
@@ -232,8 +238,9 @@ def _describe_shared_links(
     labels = name_links(loaded, legend.links)
     if is_directed:
         labels |= {link.name: " → ".join(link.ends) for link in legend.links if link.ends is not None}
+    pairs = {link.ends for link in legend.links if link.ends is not None}
     return {
-        "directed": is_directed,
+        "directed": is_directed or any((b, a) in pairs for a, b in pairs),  # as a market's edges may be
         "links": [
             {
                 "name": link.name,
