@@ -19,6 +19,8 @@ from vicinal.topologies.model import DEFAULT_TICK_SECONDS
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from vicinal.interface._run_data.record import Record
+
 
 def read_record_columns(
     directory: Path, nodes: Mapping[str, object], *, start: bool = False
@@ -47,9 +49,16 @@ def read_record_columns(
     elif start:
         text = "start=True adds no rows, because only a run of your own function in rounds keeps its start"
         log_notice(Notice("unused-input", text))
-    position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
+    tick = None
     if names_async_agents(mechanism):
         tick = look_up(sections, ("synchrony", "tick")) or DEFAULT_TICK_SECONDS
+    return list_record_columns(record, nodes, tick)
+
+
+def list_record_columns(record: Record, nodes: Mapping[str, object], tick: float | None) -> dict[str, Any]:
+    """Return the columns of a record. Async agents have a ``tick``, the seconds between two samples."""
+    position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
+    if tick:
         position = {"seconds": np.round(record.round * tick, 9)}
     agents = [nodes.get(agent, agent) for agent in record.agents]
     return {

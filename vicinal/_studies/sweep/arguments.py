@@ -14,7 +14,12 @@ from vicinal._caller.request.notices import skip_ignored
 from vicinal._caller.request.ways import refuse_unknown_keywords
 from vicinal._functions.expected_answer import postpone_expected_answer
 from vicinal._studies.sweep.options import AGENT_KEY, GRAPH_KEY
-from vicinal._studies.sweep.planning.grid import list_values, quote_literal_texts, scenario_format_keys
+from vicinal._studies.sweep.planning.grid import (
+    list_values,
+    quote_literal_texts,
+    scenario_format_keys,
+    to_scenario_key,
+)
 from vicinal._studies.sweep.planning.grid_functions import NamedGrid, label_function
 from vicinal._studies.sweep.planning.source import InlineScenario, SweepSource, locate_scenario
 from vicinal.errors import UserError
@@ -196,16 +201,40 @@ def read_sweep_arguments(
 ) -> SweepArguments:
     """Build the scenario that ``run`` would build, once for each agent of the grid."""
     named = NamedGrid(grid)
-    if AGENT_KEY not in grid or has_own_function(source, problem):
+    if not needs_scenario_per_agent(source, problem, grid):
         return read_for_one_scenario(source, problem, named, warn)
+    keeps_rules = has_own_function(source, problem)
     alternatives = {}
     for text, agent in list_agents(grid, named, stored_agents).items():
-        given = read_for_one_scenario(source, {**problem, "agent": agent}, named, warn)
+        given = read_for_one_scenario(
+            source, insert_agent(problem, agent, keeps_rules=keeps_rules), named, warn
+        )
         assert isinstance(given.scenario, InlineScenario)
         alternatives[text] = replace(
             given, scenario=replace(given.scenario, applied_keys=frozenset([AGENT_KEY]))
         )
     return combine_agents(alternatives)
+
+
+def needs_scenario_per_agent(source: object, problem: Mapping[str, Any], grid: Mapping[str, Any]) -> bool:
+    """Return whether the grid has agents that cannot simply be set in one scenario, as other values are."""
+    return AGENT_KEY in grid and (
+        isinstance(grid[AGENT_KEY], Mapping) or not has_own_function(source, problem)
+    )
+
+
+def insert_agent(problem: Mapping[str, Any], agent: object, *, keeps_rules: bool) -> dict[str, Any]:
+    """Return the arguments for one agent. With ``keeps_rules``, it replaces only the scenario's function."""
+    if not keeps_rules:
+        return {**problem, "agent": agent}
+    key = to_scenario_key(AGENT_KEY)
+    name = NamedGrid({}).add_function(AGENT_KEY, agent) if callable(agent) else agent
+    overrides = problem["overrides"]
+    if isinstance(overrides, Mapping):
+        overrides = {**overrides, key: name}
+    else:
+        overrides = (*_format_overrides(overrides), *_format_overrides({key: name}))
+    return {"environment": None, **problem, "overrides": overrides}  # an argument makes the scenario inline
 
 
 def has_own_function(source: object, problem: Mapping[str, Any]) -> bool:
@@ -215,12 +244,14 @@ def has_own_function(source: object, problem: Mapping[str, Any]) -> bool:
 
 
 def list_agents(grid: Mapping[str, Any], named: NamedGrid, stored: Sequence[str]) -> dict[Any, object]:
-    """Return the grid's agents by their text.
+    """Return the grid's agents by their text, which is their name if a dict gives them one.
 
     Args:
         stored: the texts in the sweep that resumes. A closure or partial keeps its text from there, although
             it has got another number because a notebook still holds the one of the earlier call.
     """
+    if isinstance(grid[AGENT_KEY], Mapping):
+        return label_values(AGENT_KEY, grid[AGENT_KEY])
     agents = _list_axis(AGENT_KEY, grid[AGENT_KEY])
     texts = [_format_as_argument(AGENT_KEY, name) for name in named.values[AGENT_KEY]]
     unclaimed = [text for text in stored if text not in texts and text.startswith('"__main__:')]

@@ -1,7 +1,6 @@
 """Validate a sweep, for the command line and for Python."""
 
 import itertools
-import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -63,7 +62,7 @@ def draw_remaining_graphs(sweep: PreparedSweep, *, progress: bool | None) -> Pre
     """Draw the remaining graphs of a sweep from Python."""
     if (drawn := sweep.drawn) is None:
         return sweep
-    total = len(sweep.seeds) * math.prod(map(len, drawn.values.values()))
+    total = len(sweep.seeds) * drawn.draws_per_seed
     with (
         reveal_interrupt() as is_interrupted,
         show_sweep_progress(total, progress=progress, began=sweep.began, what="graphs") as advance,

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
-from vicinal._studies.sweep.options import FUNCTION_KEYS
+from vicinal._studies.sweep.options import AGENT_KEY, FUNCTION_KEYS
 from vicinal.node._user_code.importable import assign_import_path, find_import_root
 from vicinal.node._user_code.instance_caches import forget_instances
 from vicinal.node._user_code.script_objects import function_name
@@ -29,7 +29,9 @@ class NamedGrid:
         self.values = dict(grid)
         self.code_folders: list[Path] = []
         self.script_code: list[object] = []
-        for key, values in grid.items():
+        if isinstance(agents := grid.get(AGENT_KEY), Mapping):  # its names select scenarios, and set nothing
+            self.values[AGENT_KEY] = list(agents.values())
+        for key, values in self.values.items():
             if isinstance(values, Iterable) and not isinstance(values, str | Mapping):
                 self.values[key] = [self.add_function(key, x) if callable(x) else x for x in values]
 

@@ -40,7 +40,7 @@ def read_value(text: str, arrays: Mapping[str, ArrayFile] | None = None) -> Any:
 
 def drop_module_names(labels: Sequence[str]) -> list[str]:
     """Return ``name`` for each ``module:name``, unless two functions would then read alike."""
-    names = [re.sub(r"^[\w.]+:", "", label) for label in labels]
+    names = [re.sub(r"^[\w.]+:(?=\S)", "", label) for label in labels]
     return names if len(set(names)) == len(set(labels)) else list(labels)
 
 

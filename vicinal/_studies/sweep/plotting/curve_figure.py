@@ -26,6 +26,7 @@ from vicinal._studies.sweep.running.curves import (
     read_thinning,
 )
 from vicinal._studies.sweep.running.recorded_columns import (
+    FINAL_PREFIX,
     UNCOUNTED_FROM,
     VALUES_PREFIX,
     find_recorded_name,
@@ -173,7 +174,8 @@ def _list_notes(
 
 def _label_recorded(name: str, rows: Sequence[MetricsRow]) -> str:
     is_world = name.startswith(WORLD_PREFIX) and any(f"{WORLD_PREFIX}steps" in row for row in rows)
-    return name if is_world else f"{name} (mean over agents)"
+    is_from_metrics = any(name in row and FINAL_PREFIX + name not in row for row in rows)
+    return name if is_world or is_from_metrics else f"{name} (mean over agents)"
 
 
 def _name_line(series: Series[MetricsRow], curves: Sequence[str | None]) -> str:

@@ -11,7 +11,7 @@ import numpy as np
 
 from vicinal._base.garbage import collect_garbage_rarely
 from vicinal._base.input_snapshot import InputChanged, use_snapshot
-from vicinal._studies.sweep.arguments import SweepArguments, read_for_one_scenario
+from vicinal._studies.sweep.arguments import SweepArguments, insert_agent, read_for_one_scenario
 from vicinal._studies.sweep.options import AGENT_KEY
 from vicinal._studies.sweep.planning.grid import quote_literal_texts
 from vicinal._studies.sweep.planning.grid_functions import NamedGrid
@@ -40,6 +40,7 @@ class DrawnProblem:
         agents: the grid's agents by their text, or under None the argument ``agent``.
         grid: the keys that do not go to functions.
         applied_keys: as in ``InlineScenario``.
+        keeps_rules: as for ``insert_agent``.
     """
 
     label: str
@@ -48,13 +49,16 @@ class DrawnProblem:
     agents: Mapping[str | None, object]
     grid: Mapping[str, Any]
     applied_keys: frozenset[str]
+    keeps_rules: bool = False
 
     @collect_garbage_rarely()
     def load(self, agent: str | None) -> tuple[SweepArguments, LoadedDraw]:
         """Build the scenario of one agent. Raise ``ScenarioError``, naming the graph, if it is invalid."""
         notices: list[str] = []
         # With an argument, a scenario's file is read now.
-        problem = {"environment": None, **self.problem, "agent": self.agents[agent]}
+        problem = insert_agent(
+            {"environment": None, **self.problem}, self.agents[agent], keeps_rules=self.keeps_rules
+        )
         metrics = assign_import_path(problem.pop("metrics")) if "metrics" in problem else None
         try:
             given = read_for_one_scenario(self.graph, problem, NamedGrid(self.grid), notices.append)

@@ -7,7 +7,9 @@ and no worker needs them.
 import hashlib
 import itertools
 import json
+import math
 import os
+from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -23,6 +25,7 @@ from vicinal._studies.sweep.arguments import (
     has_own_function,
     label_values,
     list_agents,
+    needs_scenario_per_agent,
 )
 from vicinal._studies.sweep.options import AGENT_KEY
 from vicinal._studies.sweep.planning.grid_functions import NamedGrid
@@ -45,8 +48,8 @@ if TYPE_CHECKING:
     from vicinal._studies.sweep.problems.problem_functions import ProblemFunctions
     from vicinal.node._user_code.script_copy import ScriptCopy
 
-# The text of the value of each key that goes to functions, and the seed.
-_Place = tuple[tuple[str, ...], int]
+# The text of the value of each key that goes to functions, that of the agent if it does, and the seed.
+_Place = tuple[tuple[str, ...], str | None, int]
 _MAX_HASHED_BYTES = 64 * 2**20  # as for ``include``; larger files are compared by size and time
 
 
@@ -77,8 +80,14 @@ class DrawnSweep:
         self.values = {key: label_values(key, grid[key]) for key in functions.keys}
         self._grid = {key: values for key, values in grid.items() if key not in self.values}
         self.agents: Mapping[str | None, object] = {None: problem["agent"]}
-        if AGENT_KEY in grid and not has_own_function(functions.source, problem):
+        self._keeps_rules = False
+        if needs_scenario_per_agent(functions.source, problem, grid):
             self.agents = list_agents(grid, NamedGrid(self._grid), stored_agents)
+            self._keeps_rules = has_own_function(functions.source, problem)
+        # The agents that get a draw each, by their text. None stands for all.
+        self._asked: Mapping[str | None, object] = {None: None}
+        if functions.by_agent:
+            self._asked = list_agents(grid, NamedGrid(self._grid), ()) if None in self.agents else self.agents
         self._problem = problem
         self._draws: dict[_Place, Draw] = {}
         self._by_content: dict[object, Draw] = {}
@@ -86,21 +95,29 @@ class DrawnSweep:
         self.uncopyable: UserError | None = None
 
         self._remaining = self._call_functions(seeds)
-        place, first, drawn = next(self._remaining)
+        openers = list(itertools.islice(self._remaining, len(self._asked)))
+        _, _, drawn = openers[0]
         fixed = {name: value for name, value in problem.items() if drawn.get(name, value) is value}
         self.shared = {x: value for x, value in fixed.items() if x != "agent" and _is_shared(x, value)}
         self.shared["overrides"] = _read_overrides(problem["overrides"])
         with use_snapshot(InputSnapshot()) as files:
-            by_agent = {agent: first.load(agent) for agent in self.agents}
+            opened = [{agent: one.load(agent) for agent in one.agents} for _, one, _ in openers]
+        by_agent = opened[0] if None in self.agents else dict(ChainMap(*reversed(opened)))
         self.arguments: SweepArguments = combine_agents({agent: x for agent, (x, _) in by_agent.items()})
         loaded = {agent: x for agent, (_, x) in by_agent.items()}
         # A name lasts only as long as its object. The sweep's own copy of the code covers these.
-        self._kept: list[object] = [first]
+        self._kept: list[object] = [openers]
         pickler = ProblemPickler()
         pickler.pack((fixed, self.agents, self._grid))
         texts = [*self.arguments.axes, *self.arguments.settings, *(x.text for x, _ in loaded.values())]
         self._shared_names = pickler.code.keys() & find_script_names(texts)
-        self._draws[place] = self._keep(first, loaded, files)
+        for (place, one, _), scenarios in zip(openers, opened, strict=True):
+            self._draws[place] = self._keep(one, {agent: x for agent, (_, x) in scenarios.items()}, files)
+
+    @property
+    def draws_per_seed(self) -> int:
+        """The number of draws for each seed, counting equal ones."""
+        return len(self._asked) * math.prod(map(len, self.values.values()))
 
     def draw_all(self) -> Iterator[Draw]:
         """Yield the first draw, and then make and yield each of the others."""
@@ -112,7 +129,8 @@ class DrawnSweep:
     def attach(self, cell: SweepCell) -> SweepCell:
         """Return a cell with its draw."""
         texts = dict(cell.values)
-        return replace(cell, draw=self._draws[tuple(texts[key] for key in self.values), cell.seed])
+        agent = None if None in self._asked else texts[AGENT_KEY]
+        return replace(cell, draw=self._draws[tuple(texts[key] for key in self.values), agent, cell.seed])
 
     def describe(self, cell: SweepCell) -> str:
         """Return the text of ``describe_draw`` for a cell."""
@@ -126,8 +144,8 @@ class DrawnSweep:
     @property
     def ignores_seeds(self) -> bool:
         """Whether all seeds have given the same graphs and inputs."""
-        distinct = {(texts, draw.number) for (texts, _), draw in self._draws.items()}
-        return len(distinct) == len({texts for texts, _ in self._draws})
+        distinct = {(texts, agent, draw.number) for (texts, agent, _), draw in self._draws.items()}
+        return len(distinct) == len({(texts, agent) for texts, agent, _ in self._draws})
 
     def _describe(self, texts: Mapping[str, str], seed: int) -> str:
         return describe_draw({key: label_value(texts[key]).strip('"') for key in self.values}, seed)
@@ -144,13 +162,16 @@ class DrawnSweep:
                 if texts[: len(graph_keys)] != graph_texts:
                     graph = self._functions.draw_graph({key: values[key] for key in graph_keys}, seed, label)
                     graph_texts = texts[: len(graph_keys)]
-                own_graph, drawn = self._functions.draw_inputs(graph, values, seed, label)
-                problem = {**self._problem, **drawn}
-                yield (
-                    (texts, seed),
-                    DrawnProblem(label, own_graph, problem, self.agents, self._grid, applied_keys),
-                    drawn,
+                own_graph, inputs = self._functions.draw_inputs(
+                    graph, values, seed, label, self._asked.values()
                 )
+                for agent, drawn in zip(self._asked, inputs, strict=True):
+                    agents = {agent: self.agents[agent]} if agent in self.agents else self.agents
+                    problem = {**self._problem, **drawn}
+                    one = DrawnProblem(
+                        label, own_graph, problem, agents, self._grid, applied_keys, self._keeps_rules
+                    )
+                    yield (texts, agent, seed), one, drawn
 
     def _keep(self, drawn: DrawnProblem, loaded: dict[str | None, LoadedDraw], files: InputSnapshot) -> Draw:
         """Return a draw that later calls of the user's functions cannot change.
@@ -171,7 +192,7 @@ class DrawnSweep:
         # A function may set a variable or write a file for each draw.
         variables = digest.hash_current_values()
         named_files = _fingerprint_named_files(digest.texts)
-        content = object() if variables is None else (digest.text, variables, *named_files)
+        content = object() if variables is None else (digest.text, variables, *drawn.agents, *named_files)
         if content in self._by_content:
             return self._by_content[content]
         pickler = ProblemPickler()
@@ -193,7 +214,7 @@ class DrawnSweep:
 
     def _load(self, drawn: DrawnProblem, files: InputSnapshot) -> dict[str | None, LoadedDraw]:
         with use_snapshot(files):
-            return {agent: drawn.load(agent)[1] for agent in self.agents}
+            return {agent: drawn.load(agent)[1] for agent in drawn.agents}
 
     def _copy_own_code(self, names: set[str]) -> ScriptCopy | None:
         """Copy the code of these names, as far as the sweep's own copy lacks it."""

@@ -11,7 +11,7 @@ import numpy as np
 
 from vicinal._base.notice import Notice
 from vicinal._caller.request.ways import explain_grid_key
-from vicinal._studies.sweep.options import GRAPH_KEY
+from vicinal._studies.sweep.options import AGENT_KEY, GRAPH_KEY
 from vicinal._studies.sweep.planning.grid import is_scenario_key
 from vicinal._studies.sweep.planning.parameters import Parameters
 from vicinal._studies.sweep.running.own_metrics import compute_own_metrics
@@ -49,6 +49,7 @@ class ProblemFunctions:
         source: the only graph, function or scenario, or None if the graphs have names.
         graph_keys: the keys on which the graph depends.
         keys: all keys that go to functions, beginning with those.
+        by_agent: the arguments whose functions ask for the grid's ``agent``, which is not among ``keys``.
     """
 
     def __init__(
@@ -73,11 +74,15 @@ class ProblemFunctions:
         self.keys = self.graph_keys + [
             key for key in plain if key in _list_names(self._of_inputs) and key not in self.graph_keys
         ]
+        asking = [
+            name for name, x in self._of_inputs.items() if AGENT_KEY in x.names and AGENT_KEY not in x.fixed
+        ]
+        self.by_agent = asking if AGENT_KEY in self._grid_keys else []
 
     @property
     def are_needed(self) -> bool:
         """Whether the graph or the inputs may differ between runs."""
-        if self.keys or self._of_graphs or "metrics" in self._of_inputs:
+        if self.keys or self.by_agent or self._of_graphs or "metrics" in self._of_inputs:
             return True
         known = dict.fromkeys(("seed", GRAPH_KEY))
         return any(
@@ -105,7 +110,10 @@ class ProblemFunctions:
                     f"grid[{key!r}]: not a scenario key, and none of your functions has a parameter of that "
                     f"name{hint}; for a rule of the agents, write rules.{key}"
                 )
-            elif key in names and key != "rules":  # which `expected` gets from its run
+            elif key == AGENT_KEY and key in _list_names(self._of_graphs):
+                text = "grid['agent'] does not reach a function that draws a graph: all agents meet the same"
+                self._warn(Notice("unused-input", text))
+            elif key in names and key not in ("rules", AGENT_KEY):  # `expected` gets a run's rules
                 text = f"grid[{key!r}] is a scenario key, so your function does not get it; rename it"
                 self._warn(Notice("unused-input", text))
             elif str(key).startswith(f"{GRAPH_KEY}."):
@@ -166,14 +174,31 @@ class ProblemFunctions:
         return make_graph_reusable(graph)
 
     def draw_inputs(
-        self, graph: object, values: Mapping[str, Any], seed: int, label: str
-    ) -> tuple[object, dict[str, Any]]:
-        """Return the graph as the functions have left it, and each function's value by its argument."""
+        self, graph: object, values: Mapping[str, Any], seed: int, label: str, agents: Iterable[object]
+    ) -> tuple[object, list[dict[str, Any]]]:
+        """Return the graph as the functions have left it, and each function's value by its argument.
+
+        Args:
+            agents: those for which the functions in ``by_agent`` are called, each giving one dict of values.
+                The other functions are called once, so that all agents meet the same problem.
+        """
         known = {**values, "seed": seed, GRAPH_KEY: None}
+        if self.by_agent:
+            known[AGENT_KEY] = None
         if any(self._gets_graph(name, known) for name in self._of_inputs):
             known[GRAPH_KEY] = self._copy_if_shared(graph, values.get(GRAPH_KEY))
             graph = known[GRAPH_KEY] if isinstance(graph, nx.Graph) else graph
-        return graph, {name: self._draw_input(name, known, label) for name in self._of_inputs}
+        known.pop(AGENT_KEY, None)
+        common = {
+            name: self._draw_input(name, known, label)
+            for name in self._of_inputs
+            if name not in self.by_agent
+        }
+        return graph, [
+            common
+            | {name: self._draw_input(name, known | {AGENT_KEY: agent}, label) for name in self.by_agent}
+            for agent in agents
+        ]
 
     def _copy_if_shared(self, graph: object, name: object) -> object:
         if name in self._of_graphs:
@@ -296,7 +321,9 @@ def _require_supplied(
         if name in named or (leading and parameters.first is not None and name == parameters.first.name):
             continue
         remedy = f"add {name!r} to the grid, or fix its value with functools.partial"
-        if is_scenario_key(name):
+        if name == AGENT_KEY and argument not in (*DRAWN_ARGUMENTS, "metrics"):
+            remedy = "all agents meet the same graphs, so remove it"
+        elif is_scenario_key(name) and name != AGENT_KEY:
             remedy = "rename it, because a grid's key of that name belongs to the scenario"
         elif argument in (*DRAWN_ARGUMENTS, "metrics"):
             remedy += "; to get the graph, call it graph"

@@ -41,12 +41,14 @@ from vicinal._studies.sweep.running.idle_rules import RETURNED_KEY, digest_retur
 from vicinal._studies.sweep.running.measurement import measure_scenario
 from vicinal._studies.sweep.running.own_metrics import TakenMetricName
 from vicinal._studies.sweep.running.sweep_variables import SweepVariables
+from vicinal._studies.sweep.running.swept_record import SweptRecord
 from vicinal.errors import Interrupted, RunFailed, UserError
 from vicinal.node._user_code.imports import import_object
 from vicinal.node._values.own_graph import READS
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
+    from vicinal._results.record.recording.temporary_record import TemporaryRecord
     from vicinal._studies.sweep.planning.grid import SweepCell
     from vicinal._studies.sweep.planning.source import SweepSource
     from vicinal.topologies import LoadedScenario
@@ -209,21 +211,23 @@ def _enter_metrics(
     gain = plan.gain and "gain" not in loaded.family.measures
     measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
     counts = (plan.to_tolerance or plan.curves) and loaded.family._counts_to_tolerance(loaded)
-    with _keep_source_valid(plan.source), _note_read_attributes(row, loaded):
-        if plan.curves or plan.sent or counts:
-            result, metrics = _measure_with_record(measure, loaded, plan, row, warn)
-        elif _always_counts_sent(loaded):
-            measure = partial(measure, only_costs=True)
-            result, metrics = _measure_with_record(measure, loaded, plan, row, warn)
-        else:
-            result, metrics = measure(warn=warn)
-    _require_whole_record(result)
-    if loaded._runs_function:
-        metrics = {name: x for name, x in metrics.items() if name not in MECHANISM_METRICS}
-    if plan.metrics is not None:
-        compute = import_object(plan.metrics)
-        with plan.variables.show_to_metrics(loaded, compute):
-            metrics |= compute(result, {*list_result_columns(loaded), *metrics, *row})
+    needs_rows = plan.curves or plan.sent or counts
+    with open_temporary_record() if needs_rows or _always_counts_sent(loaded) else nullcontext() as temporary:
+        with _keep_source_valid(plan.source), _note_read_attributes(row, loaded):
+            if temporary is None:
+                result, metrics = measure(warn=warn)
+            else:
+                measure = partial(measure, only_costs=not needs_rows)
+                result, metrics = _measure_with_record(measure, temporary, loaded, plan, row, warn)
+        _require_whole_record(result)
+        if loaded._runs_function:
+            metrics = {name: x for name, x in metrics.items() if name not in MECHANISM_METRICS}
+        record = SweptRecord(temporary if plan.curves else None, loaded, result)
+        if plan.metrics is not None:
+            compute = import_object(plan.metrics)
+            with plan.variables.show_to_metrics(loaded, compute):
+                metrics |= record.compute_metrics(compute, {*list_result_columns(loaded), *metrics, *row})
+        record.warn_of_unused_vectors(warn)
     row |= metrics | _name_method(result)
     if counts or plan.to_tolerance:
         row.setdefault("rounds_to_tolerance", result.numbers.get("rounds_to_tolerance"))
@@ -315,6 +319,7 @@ def _always_counts_sent(loaded: LoadedScenario) -> bool:
 
 def _measure_with_record(
     measure: Callable[..., tuple[Result, MetricsRow]],
+    temporary: TemporaryRecord,
     loaded: LoadedScenario,
     plan: SweepPlan,
     row: MetricsRow,
@@ -324,15 +329,14 @@ def _measure_with_record(
     from vicinal._studies.sweep.running.curves import extract_curves
 
     mode = "lockstep" if plan.lockstep else "virtual"
-    with open_temporary_record() as temporary:
-        try:
-            result, metrics = measure(record_in=temporary, warn=warn)
-        except RunFailed:
-            if plan.curves:
-                row |= extract_curves(temporary, loaded, None, mode, warn)
-            raise
+    try:
+        result, metrics = measure(record_in=temporary, warn=warn)
+    except RunFailed:
         if plan.curves:
-            row |= extract_curves(temporary, loaded, result, mode, warn)
+            row |= extract_curves(temporary, loaded, None, mode, warn)
+        raise
+    if plan.curves:
+        row |= extract_curves(temporary, loaded, result, mode, warn)
     costs = temporary.costs
     if plan.sent or _always_counts_sent(loaded):
         row["sent.messages"] = None if costs is None else int(costs.messages.sum())

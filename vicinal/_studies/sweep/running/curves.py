@@ -13,6 +13,7 @@ from vicinal._base.notice import Notice
 from vicinal._base.spelling import spell_option
 from vicinal._functions.agent_sample import count_sample, describe_sample
 from vicinal._functions.expected_answer import find_excepted_agents
+from vicinal._functions.measurements import ESTIMATE
 from vicinal._show.figures.bands import RunLine
 from vicinal._show.figures.convergence import (
     error_axis_label,
@@ -111,12 +112,7 @@ def extract_curves(
     if not len(record):
         return {}
     plotted_result = result if result is not None else build_placeholder_result("", mode, record, loaded)
-    ended = result is not None
-    run = _SweptRun("", plotted_result, record, loaded, ended, temporary.folder, costs=temporary.costs)
-    placed = {}
-    for x in X_AXES:
-        with suppress(MissingAxis):
-            placed[x] = place_on_axis(run, x, temporary.step_lengths)
+    run, placed = _place_on_axes(temporary, record, loaded, plotted_result, has_ended=result is not None)
     if sample := count_sample(loaded):
         warn(describe_sample(sample))
     if not loaded._runs_function:
@@ -134,6 +130,49 @@ def extract_curves(
             )
         )
     return columns
+
+
+def _place_on_axes(
+    temporary: TemporaryRecord, record: Record, loaded: LoadedScenario, result: Result, *, has_ended: bool
+) -> tuple[PlottedRun, dict[str, PlottedRun]]:
+    """Return a run, and that run on each axis that it has."""
+    run = _SweptRun("", result, record, loaded, has_ended, temporary.folder, costs=temporary.costs)
+    placed = {}
+    for x in X_AXES:
+        with suppress(MissingAxis):
+            placed[x] = place_on_axis(run, x, temporary.step_lengths)
+    return run, placed
+
+
+def store_own_curves(
+    temporary: TemporaryRecord,
+    loaded: LoadedScenario,
+    result: Result,
+    curves: Mapping[str, tuple[Integers, Vector]],
+) -> MetricsRow:
+    """Return the columns of the curves from the user's ``metrics``, given the rounds and values of each."""
+    run, placed = _place_on_axes(temporary, temporary.read_rows(), loaded, result, has_ended=True)
+    columns: MetricsRow = {CURVE_ENDING: run.ending}
+    for name, (rounds, values) in curves.items():
+        is_finite = np.isfinite(values)
+        if is_finite.any():
+            columns |= _store_curve(run, placed, name, rounds[is_finite], values[is_finite])
+    return columns
+
+
+def describe_vectors(record: Record, loaded: LoadedScenario) -> Notice | None:
+    """Return a notice of the recorded vectors that have no curve. The error is that of ``estimate``."""
+    entries = set(record.names).difference(_list_scalar_names(record))
+    vectors = {re.sub(r"(\.\d+)+$", "", name) for name in entries}
+    if loaded._expected is not None:
+        vectors.discard(ESTIMATE)
+    if not (vectors and loaded._runs_function):
+        return None
+    text = (
+        f"a curve has one number for each round, so the sweep keeps none of {', '.join(sorted(vectors))}; to "
+        'draw a vector, let metrics reduce result.to_frame(of="record") to a list, or record its norm'
+    )
+    return Notice("unused-input", text)
 
 
 def _extract_error(run: PlottedRun, placed: Mapping[str, PlottedRun]) -> MetricsRow:
@@ -185,9 +224,6 @@ def _extract_recorded(
     if not rounds.size:  # only an earlier epoch or an excepted agent has it
         return {}
     means = _average_agents(values)
-    thinning = find_gaps(rounds, record.thinned_from)
-    indices = _choose_points(rounds.size)
-    rounds = rounds[indices]
     final = float(means[-1]) if run.ended else None
     if run.ended and record.departed:  # one of them may have recorded the last row
         remaining = values[-1:, [agent not in record.departed for agent in agents]]
@@ -197,11 +233,20 @@ def _extract_recorded(
         last = run.result.numbers[WORLD].get(name.removeprefix(WORLD_PREFIX), final)
         last = last[0] if isinstance(last, list) else last  # a vector with one entry
         final = float(last) if isinstance(last, int | float) else None
-    columns = {
+    return {
         FINAL_PREFIX + name: final,
-        **_store_values(VALUES_PREFIX + name, means, indices, thinning),
+        **_store_curve(run, placed, name, rounds, means),
         CURVE_ENDING: run.ending,
     }
+
+
+def _store_curve(
+    run: PlottedRun, placed: Mapping[str, PlottedRun], name: str, rounds: Integers, values: Vector
+) -> MetricsRow:
+    """Return the columns of a named curve's values, and of their positions on each axis."""
+    indices = _choose_points(rounds.size)
+    columns = _store_values(VALUES_PREFIX + name, values, indices, find_gaps(rounds, run.record.thinned_from))
+    rounds = rounds[indices]
     for x, on_axis in placed.items():
         if x == "seconds" and run.clock is not None and _has_separate_ticks(run):
             positions = np.interp(rounds, *run.clock.date_rounds(run.record))

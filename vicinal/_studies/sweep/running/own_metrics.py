@@ -3,8 +3,9 @@
 import math
 import sys
 from collections.abc import Callable, Collection, Container, Mapping
+from dataclasses import dataclass
 from numbers import Integral, Real
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -14,16 +15,31 @@ from vicinal.node._user_code.source_files import format_user_error_location
 
 if TYPE_CHECKING:
     from vicinal._results.judge.result import Result
+    from vicinal.interface._run_data.record import Vector
 
 
 class TakenMetricName(UserError):
     """The function ``metrics`` has returned the name of another column."""
 
 
+@dataclass(frozen=True, slots=True)
+class OwnCurve:
+    """The numbers that ``metrics`` has returned for a run's rounds.
+
+    Attributes:
+        places: the round of each, or its second with async agents, if the function has said.
+    """
+
+    values: Vector
+    places: Vector | None
+
+
 def compute_own_metrics(
     function: Callable[[Result], object], grid_keys: Collection[str], result: Result, taken: Container[str]
 ) -> dict[str, object]:
-    """Return the function's numbers by column. Raise ``UserError`` if it fails, or names a ``taken`` one."""
+    """Return the function's numbers by column, and an ``OwnCurve`` for each list. Raise ``UserError`` if it
+    fails, or names a ``taken`` column.
+    """
     try:
         numbers = function(result._for_user)
     except Exception as error:
@@ -41,16 +57,31 @@ def compute_own_metrics(
     return entries | {TRUTH_VALUES_KEY: [name for name, value in entries.items() if type(value) is bool]}
 
 
-def _to_cell(name: str, value: object) -> float | None:
+def _to_cell(name: str, value: object) -> float | OwnCurve | None:
     if value is None:
         return None
     if isinstance(value, bool | np.bool_):
         return bool(value)
     if not isinstance(value, Real):
-        raise UserError(f"metrics: {name} is {value!r:.100}; expected a number, a truth value or None")
+        return _to_curve(name, value)
     if isinstance(value, Integral) and (abs(int(value)) > sys.float_info.max or float(value) != int(value)):
         raise UserError(
             f"metrics: {name} is an integer of {int(value).bit_length()} bits, which a column of floats "
             "would round; return float(...) of it, or its logarithm"
         )
     return None if math.isnan(value) else float(value)
+
+
+def _to_curve(name: str, value: Any) -> OwnCurve:
+    """Read a list or an array, or a dict or pandas Series whose keys are the rounds."""
+    expected = "a number, a truth value, None, or a list with a number for each round"
+    refusal = UserError(f"metrics: {name} is {value!r:.100}; expected {expected}")
+    pairs = dict(value.items()) if hasattr(value, "items") else None
+    try:
+        values = np.asarray(value if pairs is None else list(pairs.values()))
+        places = None if pairs is None else np.array(list(pairs), dtype=float)
+        if values.dtype.kind not in "biufO" or values.ndim != 1 or (places is not None and places.ndim != 1):
+            raise refusal
+        return OwnCurve(values.astype(float), places)
+    except TypeError, ValueError:
+        raise refusal from None

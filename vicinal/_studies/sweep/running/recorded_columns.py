@@ -67,5 +67,5 @@ def find_recorded_name(metric: str, rows: Sequence[Mapping[str, object]]) -> str
         f"metric {name}: no run has a curve of it; the sweep has curves of {', '.join(existing) or 'nothing'}"
         f"{did_you_mean(name, recorded)}. Only your own agents can record more, with Say(record=...) in "
         "rounds, or with node.record(...) if they are async. node.state is not recorded, "
-        "and a sweep keeps single numbers but no arrays"
+        "and a sweep keeps single numbers but no arrays; the sweep's metrics can reduce those to a list"
     )
