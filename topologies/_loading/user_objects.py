@@ -8,6 +8,7 @@ from vicinal.interface.errors import invalid, invalid_from_message
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.node._user_code.importable import assign_import_path, find_import_root, import_path_of
 from vicinal.node._user_code.instance_caches import forget_instances
+from vicinal.node.protocol._rules.function_inputs import UTILITY_FUNCTION_KEY
 from vicinal.topologies._files.array_files import names_users_function
 from vicinal.topologies._sections.merging import join
 
@@ -50,6 +51,8 @@ def arguments_to_sections(
         if inputs_key == "private" and settings.get("values") is not None:
             others = _index_inputs_by_agent("environment.values", settings["values"], nodes or {})
             values = join(values, others, "environment.values", "private= and environment=")
+        if function_kind is None:
+            values = _name_input_functions(inputs_key, values, import_paths)
         translated["environment"] = {"kind": PRIVATE_INPUTS, **settings, "values": values}
     if callable(expected := arguments.get("expected")):
         translated["expected"] = _import_path_of_argument("expected", expected)
@@ -64,13 +67,14 @@ def arguments_to_sections(
     return translated, _find_folders(import_paths)
 
 
-def name_utility_code(utilities: Any, *, takes_functions: bool) -> tuple[Any, list[Path]]:
+def name_utility_code(utilities: Any, *, takes_functions: bool, are_inputs: bool) -> tuple[Any, list[Path]]:
     """Return the argument ``utilities`` with tables in place of functions and objects, and their folders.
 
     Args:
         takes_functions: whether the environment takes plain functions. If not, a callable is an object.
+        are_inputs: whether they are the inputs of a ``DirectMechanism``, which takes functions too.
     """
-    import_paths = []
+    import_paths: list[str] = []
 
     def name_functions(entry: object, key: object = None) -> object:
         if isinstance(entry, Mapping):
@@ -81,15 +85,27 @@ def name_utility_code(utilities: Any, *, takes_functions: bool) -> tuple[Any, li
         import_paths.append(path := _import_path_of_argument("utilities", entry))
         return path if key in ("function", "gradient") else {"function": path}
 
+    is_column = isinstance(utilities, list | tuple) or getattr(utilities, "ndim", None) == 1
+    if (takes_functions or are_inputs) and is_column and any(map(callable, utilities)):
+        utilities = dict(utilities.items() if hasattr(utilities, "iloc") else enumerate(utilities))
     if takes_functions:
-        is_column = isinstance(utilities, list | tuple) or getattr(utilities, "ndim", None) == 1
-        if is_column and any(map(callable, utilities)):
-            utilities = dict(utilities.items() if hasattr(utilities, "iloc") else enumerate(utilities))
         utilities = name_functions(utilities)
+    elif are_inputs and isinstance(utilities, Mapping):
+        utilities = _name_input_functions("utilities", utilities, import_paths)
     if isinstance(utilities, Mapping) and (objects := _describe_utility_objects(utilities)):
         utilities = {**utilities, **objects}
         import_paths += [description["class"] for description in objects.values()]
     return utilities, _find_folders(import_paths)
+
+
+def _name_input_functions(argument: str, inputs: Any, import_paths: list[str]) -> Any:
+    """Return a ``DirectMechanism``'s inputs with a table for each function, and add to ``import_paths``."""
+    tables = {}
+    for agent, value in inputs.items():
+        if callable(value) and not dataclasses.is_dataclass(value):  # a dataclass is a record
+            import_paths.append(_import_path_of_argument(argument, value))
+            tables[agent] = {UTILITY_FUNCTION_KEY: import_paths[-1], "times": 1.0}
+    return {**inputs, **tables} if tables else inputs
 
 
 def _find_folders(import_paths: list[str]) -> list[Path]:

@@ -22,6 +22,7 @@ from vicinal.node._values.encoder import Encoder
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
+from vicinal.node.protocol._rules.function_inputs import UTILITY_FUNCTION_KEY, names_utility_function
 from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol.errors import AgentError
 
@@ -63,7 +64,7 @@ class MisreportDeviations(DeviationModel):
         assert outcome.allocation is not None
         amounts = flatten_numbers(getattr(result, outcome.allocation.name)) or []
         payment = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
-        return float(mechanism.utility(game.private[agent]["value"], amounts) - payment)
+        return float(mechanism.utility(read_private_input(game.private[agent]["value"]), amounts) - payment)
 
 
 def _allow_other_parameter_names[*Parameters, T](
@@ -82,6 +83,10 @@ class DirectMechanism[T](Mechanism):
     or a dataclass. ``private`` also takes instances. Either way, records reach the methods as dicts.
     Annotated attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``. An array arrives
     as a tuple where the annotation says so.
+
+    If ``T`` is ``Callable`` or ``Any``, the inputs in ``utilities`` or ``private`` may be functions, which
+    the methods then get. A scenario, and ``misreport``, have such an input as
+    ``{ utility_function = "module:function", times = 1.0 }``. A liar changes ``times``, which multiplies it.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
 
@@ -194,6 +199,14 @@ class DirectMechanism[T](Mechanism):
         return rules
 
 
+def read_private_input(value: Any) -> Any:
+    """Return an agent's input as a mechanism's methods get it: a function for the table that names one."""
+    if not names_utility_function(value):
+        return value
+    function, factor = import_object(value[UTILITY_FUNCTION_KEY]), value.get("times", 1.0)
+    return function if factor == 1.0 else lambda *amounts: factor * function(*amounts)
+
+
 def instantiate_mechanism(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
     """Return the mechanism that the public rules name, with its parameters set."""
     mechanism: DirectMechanism[Any] = import_object(current_protocol_path(rules["class"]))()
@@ -215,7 +228,7 @@ def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | Non
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
         private = mechanism.misreport(private, strategy.size)
     routes = yield from survey(config.agent)
-    protocol = start_protocol(mechanism.protocol, config.agent, private, routes)
+    protocol = start_protocol(mechanism.protocol, config.agent, read_private_input(private), routes)
     result, rounds = yield from _run_counting_rounds(protocol, config, routes)
     if not isinstance(result, AgentResult):
         raise TypeError(

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from vicinal.node.protocol._rules.function_inputs import UTILITY_FUNCTION_KEY, names_utility_function
+
 # The loader adds these keys to such a utility: the most that its agent can get, which is None for a public
 # good, and a typical share for the price search. Neither depends on the other agents' utilities. With
 # several goods, both are lists.
@@ -71,5 +73,7 @@ def find_scalar_utility(private_input: object) -> dict[str, Any]:
 
 def list_utility_functions(private_input: object) -> list[str]:
     """Return ``module:name`` for the function and the gradient in a private input."""
+    if isinstance(private_input, dict) and names_utility_function(private_input.get("value")):
+        return [private_input["value"][UTILITY_FUNCTION_KEY]]
     table = find_scalar_utility(private_input)
     return list(find_code_names(table).values()) if table.get("family") == "function" else []

@@ -9,6 +9,7 @@ from vicinal._base.annotations import read_hints
 from vicinal.interface import plugins
 from vicinal.interface.direct import DirectMechanism
 from vicinal.interface.errors import Invalid
+from vicinal.node.protocol._rules.function_inputs import UTILITY_FUNCTION_KEY
 from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api import from_python
 from vicinal.topologies._python_api.sources import has_sections
@@ -91,6 +92,8 @@ def _list_entries(base: LoadedScenario) -> dict[Any, Any]:
 
 
 def _unwrap(value: Any) -> Any:
+    if isinstance(value, dict) and isinstance(value.get("function"), str):
+        return {UTILITY_FUNCTION_KEY: value["function"], "times": float(value.get("times", 1.0))}
     if isinstance(value, dict):
         return {key: _unwrap(item) for key, item in value.items()}
     return value[0] if isinstance(value, list) and len(value) == 1 else value
