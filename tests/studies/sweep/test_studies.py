@@ -433,7 +433,7 @@ def test_metrics_read_the_prices_of_a_mechanism_and_of_a_scenario():
     [
         (lambda: 1 / 0, "raised ZeroDivisionError"),
         (lambda: 3, "expected a dict"),
-        (lambda: {"size": [1]}, "expected a number"),
+        (lambda: {"size": "big"}, "expected a number"),
     ],
 )
 def test_wrong_metrics_are_the_error_of_their_run(numbers, error):
