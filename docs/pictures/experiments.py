@@ -9,7 +9,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 PICTURES = {
     '"loss.pdf"': "packet-loss.png",
-    '"churn.pdf"': "churn.png",
+    '"extra.pdf"': "extra.png",
     '"sizes.pdf"': "sizes.png",
     '"gossip.pdf"': "pairwise-gossip.png",
     '"markets.pdf"': "random-markets.png",

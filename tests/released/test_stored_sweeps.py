@@ -66,6 +66,16 @@ def test_a_figure_has_the_mean_of_the_finished_runs_of_each_combination(folder):
     assert sorted(drawn) == pytest.approx(sorted(map(fmean, seconds.values())), rel=1e-12)
 
 
+@pytest.mark.extended("lays out a figure")
+def test_the_command_gives_the_keys_of_a_stored_sweep_panels(folder, tmp_path):
+    keys = list(json.loads((folder / "sweep.json").read_text("utf-8"))["grid"]) or ["seed"]
+    options = ["--what", "cpu_seconds", "--col", keys[0], "--out", str(tmp_path / "figure.svg")]
+    assert main(["plot", str(folder), *options]) == 0
+    assert (tmp_path / "figure.svg").read_text("utf-8").count('id="axes_') == len(
+        {row["values"][0] if keys != ["seed"] else row["seed"] for row in read_finished_rows(folder)}
+    )
+
+
 def test_the_sweep_is_not_continued_and_the_refusal_says_how_to_read_it(folder, capsys):
     before = read_files(folder)
     version = json.loads(before[folder / "sweep.json"])["version"]

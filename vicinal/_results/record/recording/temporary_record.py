@@ -34,15 +34,21 @@ class TemporaryRecord:
     rows: Record | None = None
     costs: Costs | None = None
     step_lengths: StepLengths = field(default_factory=list)
+    _sample: Record | None = field(default=None, init=False)  # of the rows in ``folder``
 
     def read_rows(self) -> Record:
-        """Return the record so far, as ``read_downsampled_record`` does."""
-        return read_downsampled_record(self.folder) if self.rows is None else self.rows
+        """Return the record of a run that has ended or failed, as ``read_downsampled_record`` does."""
+        if self.rows is not None:
+            return self.rows
+        if self._sample is None:
+            self._sample = read_downsampled_record(self.folder)
+        return self._sample
 
     def merge_rows(self) -> Record:
         """Return the record of a finished run. Its chunks are merged first, for those who scan it often."""
         if self.rows is None:
             merge_chunks(self.folder)
+            self._sample = None
         return self.read_rows()
 
 
