@@ -333,9 +333,9 @@ def test_memory_limits_can_be_set(compose):
     assert found == {"host-0": "2048M", "broker": "64M", "recorder": "1024M"}
 
 
-def test_there_are_seven_demos():
+def test_there_are_eight_demos():
     found = {path.parent.name for path in DEMOS.glob("*/compose.yaml")}
-    assert found == {"transformer-8", "tree-7", "er-31", "hosts-1000", "garage", "swim", "raft"}
+    assert found == {"transformer-8", "tree-7", "er-31", "hosts-1000", "garage", "swim", "raft", "services"}
 
 
 # -- User errors --
