@@ -42,6 +42,7 @@ PARTS = {
     "standing": "standing --only steady crashes --seconds 30 --crashes 1",
     "faults": "chaos --what all --repeats 1 --seconds 5",
     "lost": "large_messages",
+    "connect": "connected",
 }
 
 
