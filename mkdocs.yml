@@ -130,6 +130,7 @@ nav:
       - Async protocols:
           - Rules for async agents: guides/async-rules.md
           - Find and debug rare bugs: guides/find-bugs.md
+          - Ship an agent in your own program: guides/connect.md
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
           - The simulated network: reference/exploring.md

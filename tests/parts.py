@@ -27,7 +27,7 @@ MARKED = {
         "show/page/test_time_view.py::test_stored_traces_show_no_state_of_an_earlier_epoch_and_each_outage_once",
     ],
     # The blocks of the first book that docs/test_code_blocks.py cannot run. That file marks its own cases.
-    "first_book": ["docs/test_broker_page.py", "docs/test_debug_guide.py"],
+    "first_book": ["docs/test_broker_page.py", "docs/test_connect_guide.py", "docs/test_debug_guide.py"],
 }
 
 

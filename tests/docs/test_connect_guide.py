@@ -1,0 +1,183 @@
+"""Run the services of docs/guides/connect.md from its text, with free ports in place of the usual ones."""
+
+import asyncio
+import os
+import re
+import shlex
+import shutil
+import sys
+
+import httpx
+import pytest
+
+import vicinal
+from tests.deploy.connect.conftest import programs as programs
+from tests.deploy.connect.plant import WAIT, exchange
+from tests.docs.blocks import DOCS, blocks
+from tests.ports import choose_free_port
+from vicinal.broker import access, codec
+from vicinal.broker.embedded import find_server
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import parse_url
+
+pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]
+PAGE = DOCS / "guides/connect.md"
+
+
+class Terminals:
+    """The reader's terminals, in a folder with the page's files."""
+
+    def __init__(self, programs):
+        self.folder = programs.folder
+        self.ports = {usual: str(choose_free_port()) for usual in ("1883", "8000", "8883")}
+        self._programs = programs
+        for block in blocks(PAGE):
+            if block.file is not None:
+                (self.folder / block.file).write_text(self._localise(block.text) + "\n")
+        if os.geteuid() == 0:  # Mosquitto would change to a user that cannot read the folder
+            with (self.folder / "mosquitto.conf").open("a") as config:
+                config.write("user root\n")
+
+    def _localise(self, text):
+        return re.sub("|".join(self.ports), lambda usual: self.ports[usual[0]], text)
+
+    def find(self, part):
+        """Return the words of the first command with this part, and patterns of the lines shown after it."""
+        sessions = [self._localise(block.text) for block in blocks(PAGE) if block.language == "console"]
+        entries = [entry.splitlines() for text in sessions for entry in re.split(r"(?m)^\$ ", text)[1:]]
+        command, *shown = next(entry for entry in entries if part in entry[0])
+        return shlex.split(command), [".*".join(map(re.escape, line.split("..."))) for line in shown]
+
+    async def start(self, part, *more):
+        (program, *words), _ = self.find(part)
+        if program == "mosquitto":
+            return await self._programs.start(find_server("mosquitto"), *words)
+        module = [] if program == "python" else ["-m", program]
+        return await self._programs.start(sys.executable, *module, *words, *more)
+
+    async def follow(self, part, *more):
+        """Start a command, and wait until it has printed what the page shows."""
+        program = await self.start(part, *more)
+        for pattern in self.find(part)[1]:
+            await program.expect(pattern)
+        return program
+
+    async def start_rooms(self, *logins):
+        await self.start(f"{logins[0]} a 18")
+        b = await self.start(f"{logins[1]} b 21")
+        return b, await self.follow(f"{logins[2]} c 27")
+
+    async def start_broker(self):
+        return await self.follow("vicinal broker", "--port", self.ports["1883"])
+
+
+@pytest.fixture
+def terminals(programs):
+    return Terminals(programs)
+
+
+async def test_three_services_share_a_mean_while_one_of_them_and_the_broker_restart(terminals):
+    broker = await terminals.start_broker()
+    b, c = await terminals.start_rooms(*["nodes.url"] * 3)
+    await (await terminals.follow("vicinal watch")).stop()
+    await c.stop()
+    await b.expect(re.search(r"print `(mean.*?)`", PAGE.read_text("utf-8"))[1], is_new=True)
+    await broker.stop()
+    await terminals.start_broker()
+    await terminals.follow("nodes.url c 27")
+
+
+async def test_the_fastapi_service_joins_and_ends_with_its_node(terminals):
+    pytest.importorskip("fastapi")
+    broker = await terminals.start_broker()
+    await terminals.start("nodes.url a 18")
+    await terminals.start("nodes.url b 21")
+    api = await terminals.start("uvicorn")
+    await api.expect("Uvicorn running")
+    (*_, put_address), _ = terminals.find("curl -X PUT")
+    (_, address), (shown,) = terminals.find("curl 127")
+    async with httpx.AsyncClient(trust_env=False) as client, asyncio.timeout(WAIT):
+        (await client.put(f"http://{put_address}")).raise_for_status()
+        while True:
+            state = (await client.get(f"http://{address}")).json()
+            if state["estimate"] == pytest.approx(23, abs=0.01) and state.get("fan") == "on":
+                break
+            await api.expect("GET /")
+            await asyncio.sleep(0.2)
+    assert re.fullmatch(shown, '{"estimate":23.0,"fan":"on"}')
+
+    second = await terminals.start("uvicorn", "--port", "0")
+    await second.expect("house/c is already connected")
+    assert await second.wait() != 0
+
+    await broker.stop()
+    (terminals.folder / "logins/nodes.url").unlink()  # so the broker chooses another password
+    await terminals.start_broker()
+    await api.expect("UserError.*Refused")
+    assert await api.wait() != 0
+
+
+@pytest.mark.mosquitto
+async def test_the_readers_mosquitto_enforces_the_graph(terminals):
+    assert await (await terminals.follow("--at")).wait() == 0
+    await (await terminals.start("mosquitto -c")).expect("running")
+    await terminals.start_rooms("agent-a.url", "agent-b.url", "agent-c.url")
+    url = (terminals.folder / "logins/agent-c.url").read_text().strip()
+    assert await list_first_topics(url, "house/b/to/c", 3) == {"house/b/to/c"}
+
+
+async def list_first_topics(url, awaited, count):
+    """Subscribe to everything, and return the topics heard until one of them has come several times."""
+    heard = asyncio.Queue()
+    client = make_transport("builtin", parse_url(url), "curious", lambda topic, _: heard.put_nowait(topic))
+    await client.open(WAIT)
+    await client.subscribe(["#"], WAIT)
+    topics = []
+    async with asyncio.timeout(WAIT):
+        while topics.count(awaited) < count:
+            topics.append(await heard.get())
+    await client.close()
+    return set(topics)
+
+
+@pytest.mark.mosquitto
+async def test_the_rules_without_a_graph_keep_direct_messages_private_and_senders_true(terminals):
+    logins = terminals.folder / "logins"
+    logins.mkdir()
+    grants = [access.Grant(name, "password", (), ()) for name in "abc"]
+    (logins / "mosquitto.passwords").write_text(access.mosquitto_passwords(grants))
+    shutil.copy(terminals.folder / "members.acl", logins / "mosquitto.acl")
+    await (await terminals.start("mosquitto -c")).expect("running")
+    urls = {name: f"mqtt://{name}:password@127.0.0.1:{terminals.ports['1883']}" for name in "abc"}
+    async with (
+        vicinal.connect(urls["a"], network="house", id="a", neighbours=["b"]) as a,
+        vicinal.connect(urls["b"], network="house", id="b", neighbours=["a"]) as b,
+    ):
+        forger = make_transport("builtin", parse_url(urls["c"]), "forger", print)
+        await forger.open(WAIT)
+        forger.publish("house/a/to/b", codec.encode(codec.Prefix("house", "a", 0), 0, 0, "async", 0, None))
+        await forger.close()
+        a.send("b", "true")
+        assert await b.receive() == ("a", "true")
+        listening = asyncio.create_task(list_first_topics(urls["c"], "house/a/say", 3))
+        while not listening.done():
+            a.broadcast("public")
+            await exchange(a, b, "private")
+        assert listening.result() == {"house/a/say"}
+
+
+async def test_a_class_finds_the_mean_of_the_students_numbers(terminals, programs):
+    # The broker takes the page's address as its name, and so uses TLS, but listens only on loopback.
+    words, (serving,) = terminals.find("class.csv")
+    host = words[-1]
+    options = ["--host", host, "--listen", "127.0.0.1", "--port", terminals.ports["8883"]]
+    await (await programs.vicinal(*words[1:], *options)).expect(serving)
+    shutil.copy(terminals.folder / "logins/ca.pem", terminals.folder)
+    students = []
+    for name, number in {"ann": 4, "eva": 9}.items():  # ben is absent
+        url = (terminals.folder / f"logins/agent-{name}.url").read_text()
+        (terminals.folder / f"agent-{name}.url").write_text(url.replace(host, "127.0.0.1"))
+        students.append(await programs.python(*terminals.find("student.py")[0][1:-1], name))
+        students[-1].process.stdin.write(f"{number}\n".encode())
+    for student in students:
+        await student.expect("The mean is about 6.50")
