@@ -281,6 +281,28 @@ def test_a_slow_step_and_ctrl_c_name_an_agent_whose_generator_has_no_config(capl
 
 
 @pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("every", [1, 3])
+def test_the_loop_records_vectors_as_virtual_time_does(every):
+    def record_vectors(config):
+        x = np.arange(6.0).reshape(2, 3).T + config.agent  # its rows are not those of its memory
+        for step in range(12):
+            x += 0.5  # in place, after it was recorded
+            record = {"x": x, "step": float(step)}
+            if step == 4:
+                record = dict(reversed(record.items()))
+            elif step == 6 and config.agent == 1:
+                record["x"] = x * [1, np.nan]
+            elif step == 9:
+                record["x"] = x[0]
+            yield Say(1.0, record=record)
+
+    def list_rows(**mode):
+        result = vicinal.run(nx.path_graph(3), record_vectors, overrides={"record.every": every}, **mode)
+        return result.to_frame("pyarrow", of="record").drop_columns(["time"]).to_pylist()
+
+    assert list_rows(lockstep=True) == list_rows(virtual=True) != []
+
+
 def test_recording_both_infinities_makes_numpy_warn_of_nothing():
     def narrow_down(config):
         for bounds in np.array([[-np.inf, np.inf], [1.0, 2.0]]):
