@@ -5,7 +5,7 @@ import functools
 import inspect
 import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -34,7 +34,7 @@ class Readers:
 
     def __init__(self, variables: Variables, *, with_writes: bool = False) -> None:
         self._is_users = variables.code.is_users_class
-        self._places = variables.places
+        self._cells = [place for place in variables.places.values() if place.key[1] == ""]
         self._with_writes = with_writes
         entry_points = variables.entry_points
         functions = (*variables.code.functions, *(x for x in entry_points if type(x) is FunctionType))
@@ -57,26 +57,27 @@ class Readers:
             self._add_value(getattr(function, "__wrapped__", function), is_whole=True)
         return self
 
-    def add_callers(self, frames: Iterable[FrameType]) -> Readers:
-        """Add the rest of the functions that are under way. Any test of its file may follow a fixture."""
-        frames = list(frames)
-        in_script = any(frame.f_code.co_name == "<module>" for frame in frames)
-        if "PYTEST_CURRENT_TEST" in os.environ or not in_script:
-            is_test = any(frame.f_code.co_name.startswith("test") for frame in frames)
+    def add_callers(self, frames: Sequence[FrameType]) -> Readers:
+        """Add the rest of the functions that are under way, and what a test runner may call after them."""
+        names = [frame.f_code.co_name for frame in frames]
+        if "PYTEST_CURRENT_TEST" in os.environ or "<module>" not in names:
+            is_test = any(name.startswith("test") for name in names)  # else a fixture, which tests follow
             for namespace in {id(frame.f_globals): frame.f_globals for frame in frames}.values():
                 self._add_tests(namespace, ("teardown",) if is_test else ("teardown", "test"))
         for frame in frames:
             if frame.f_code not in self._agents:
-                own = {} if frame.f_locals is frame.f_globals else dict(frame.f_locals)
-                self._add_uses(_list_later_uses(frame.f_code, frame.f_lasti), frame.f_globals, own)
-                if self._with_writes:  # a frame does not show its cells
-                    names = {use.name for use in _list_later_uses(frame.f_code, frame.f_lasti)}
-                    self._keys.update(x.key for x in self._select_cells(frame, names))
+                self._add_rest(frame)
         return self
 
-    def _select_cells(self, frame: FrameType, names: set[str]) -> list[Place]:
-        names = names & {*frame.f_code.co_cellvars, *frame.f_code.co_freevars}
-        return [place for place in self._places.values() if place.key[1] == "" and place.label in names]
+    def _add_rest(self, frame: FrameType) -> None:
+        code = frame.f_code
+        uses = _list_later_uses(code, frame.f_lasti)
+        self._add_uses(
+            uses, frame.f_globals, {} if frame.f_locals is frame.f_globals else dict(frame.f_locals)
+        )
+        if self._with_writes:  # a frame does not show its cells, so only their names tell
+            names = {use.name for use in uses} & {*code.co_cellvars, *code.co_freevars}
+            self._keys.update(cell.key for cell in self._cells if cell.label in names)
 
     def _add_tests(self, namespace: dict[str, Any], prefixes: tuple[str, ...]) -> None:
         classes = [x for x in namespace.values() if isinstance(x, type) and self._is_users(x)]
@@ -95,15 +96,17 @@ class Readers:
                 self._attributes.add(use.name)
                 self._add_value(sys.modules.get(use.owner), is_whole=False)  # as in `from module import x`
                 continue
-            table = namespace if use.scope == "global" else own
             if use.scope == "global":
                 self._keys.add((id(namespace), use.name))
-                self._whole.update([id(namespace)] if use.name in ("globals", "eval") else ())
-            if use.name in table:
-                value = table[use.name]
-                cells = (x for x in self._places.values() if x.key[1] == "" and x.label == use.name)
-                self._keys.update(x.key for x in cells if use.scope == "cell" and x.read() is value)
-                self._add_value(value, is_whole="." not in use.tail or "__dict__" in use.tail)
+                if use.name in ("globals", "eval"):
+                    self._whole.add(id(namespace))
+            table = namespace if use.scope == "global" else own
+            if use.name not in table:
+                continue
+            value = table[use.name]
+            if use.scope == "cell":
+                self._keys.update(x.key for x in self._cells if x.label == use.name and x.read() is value)
+            self._add_value(value, is_whole="." not in use.tail or "__dict__" in use.tail)
 
     def _add_value(self, value: object, *, is_whole: bool) -> None:
         if is_whole and id(value) in self._followed and not isinstance(value, type):
@@ -111,7 +114,7 @@ class Readers:
         for part in list_parts(value, self._is_users if is_whole else lambda cls: False):
             if (wrapped := list_wrapped(part)) is not None:
                 if type(part) is FunctionType:
-                    self._holders[id(vars(part))] = vars(part)
+                    self._add_holder(vars(part), is_whole=False)
                 if id(part) not in self._followed:
                     self._followed[id(part)] = part
                     self._add_function(part, wrapped)
@@ -120,13 +123,16 @@ class Readers:
                 self._values.add(id(part))
             kind = part if isinstance(part, type) else type(part)
             if type(part) is ModuleType and is_user_file(vars(part).get("__file__") or "<>"):
-                self._holders[id(vars(part))] = vars(part)
-                self._whole.update([id(vars(part))] if is_whole else ())
+                self._add_holder(vars(part), is_whole=is_whole)
             elif self._is_users(kind):
                 self._holders |= {id(base): vars(base) for base in kind.__mro__ if self._is_users(base)}
                 if part is not kind and (table := read_instance_dict(part)) is not None:
-                    self._holders[id(table)] = table
-                    self._whole.update([id(table)] if is_whole else ())
+                    self._add_holder(table, is_whole=is_whole)
+
+    def _add_holder(self, attributes: Mapping[str, Any], *, is_whole: bool) -> None:
+        self._holders[id(attributes)] = attributes
+        if is_whole:
+            self._whole.add(id(attributes))
 
     def _add_function(self, function: Any, wrapped: list[object]) -> None:
         for inner in wrapped:
@@ -134,19 +140,25 @@ class Readers:
         if type(function) is FunctionType and is_user_file(function.__code__.co_filename):
             code = function.__code__
             own = dict(zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True))
-            own |= zip(code.co_varnames[: code.co_argcount][::-1], (function.__defaults__ or ())[::-1])  # noqa: B905
+            parameters = code.co_varnames[: code.co_argcount]
+            own.update(zip(reversed(parameters), reversed(function.__defaults__ or ()), strict=False))
             self._add_uses(list_uses(code), function.__globals__, own | (function.__kwdefaults__ or {}))
 
-    def select(self, places: Iterable[Place]) -> set[Place]:
-        """Return those of the variables that the code can see."""
+    def _follow_attributes(self) -> None:
+        """Add the values of the mentioned attributes of all holders, which may lead to further ones."""
         done = set[tuple[int, str]]()
-        while (
-            new := {(k, x) for k, table in self._holders.items() for x in self._attributes & {*table}} - done
-        ):
+        while new := self._list_attributes() - done:
             done |= new
             for holder, name in new:
                 value = self._holders[holder][name]
                 self._add_value(value, is_whole=not self._is_users(type(value)))
+
+    def _list_attributes(self) -> set[tuple[int, str]]:
+        return {(key, name) for key, table in self._holders.items() for name in self._attributes & {*table}}
+
+    def select(self, places: Iterable[Place]) -> set[Place]:
+        """Return those of the variables that the code can see."""
+        self._follow_attributes()
         return {
             place
             for place in places
