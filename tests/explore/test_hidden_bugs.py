@@ -247,7 +247,8 @@ def test_a_test_can_ignore_a_notice_by_its_name(tmp_path):
             "name", [pytest.param(x, marks=pytest.mark.vicinal_ignore(x)) for x in ("shared-state", "flood")]
         )
         def test_it(name):
-            vicinal.search([(0, 1)], observe, seeds=[0], eventually=[lambda net: bool(net.results)])
+            checks = {"eventually": [lambda net: bool(net.results)], "variables": {"rng": "own"}}
+            vicinal.search([(0, 1)], observe, seeds=[0], **checks)
         """
     (tmp_path / "test_it.py").write_text(textwrap.dedent(source))
     command = [sys.executable, "-m", "pytest", "--vicinal-strict", "--strict-markers"]

@@ -63,7 +63,7 @@ def test_a_time_limit_that_strikes_while_the_thread_starts_ends_the_step(monkeyp
 
     monkeypatch.setattr(asyncio.BaseEventLoop, "run_in_executor", strike_in_the_step)
     with pytest.raises(TimeLimit) as caught:
-        vicinal.run(PAIR, spin, lockstep=True, warn=lambda notice: None)
+        vicinal.run(PAIR, spin, lockstep=True, variables={"has_ended": "shared"}, warn=lambda notice: None)
     assert has_ended.is_set()
     assert "interrupted agent a in " in str(caught.value.__notes__)
 
