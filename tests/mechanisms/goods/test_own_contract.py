@@ -109,6 +109,14 @@ def test_what_would_bypass_the_contract_is_refused(options, cause):
         run(Unchanged, **options)
 
 
+def test_a_sweep_sets_a_variant_beside_the_thesis():
+    agents = {"thesis": "private-goods", "ours": {"name": "private-goods", "contract": WithEntryFee}}
+    problem = {"utilities": UTILITIES, "capacities": [6], "lockstep": True, "library": "pyarrow"}
+    table = vicinal.sweep(EDGES, grid={"agent": agents}, **problem)
+    assert table["tax_sum"].to_pylist() == pytest.approx([0, 1.5], abs=1e-4)
+    assert [bound is None for bound in table["bound"].to_pylist()] == [False, True]
+
+
 def test_a_variant_takes_utilities_that_are_functions():
     utilities = {agent: lambda x, w=w: w * math.log(1 + x) for agent, w in zip("abc", (2, 3, 4), strict=True)}
     result = run(WithEntryFee, utilities=utilities)

@@ -30,8 +30,10 @@ class NamedGrid:
         self.code_folders: list[Path] = []
         self.script_code: list[object] = []
         if isinstance(agents := grid.get(AGENT_KEY), Mapping):  # its names select scenarios, and set nothing
-            self.values[AGENT_KEY] = list(agents.values())
-        for key, values in self.values.items():
+            self.values[AGENT_KEY] = list(agents)
+            for agent in filter(callable, agents.values()):
+                self.add_function(AGENT_KEY, agent)
+        for key, values in grid.items():
             if isinstance(values, Iterable) and not isinstance(values, str | Mapping):
                 self.values[key] = [self.add_function(key, x) if callable(x) else x for x in values]
 
