@@ -29,7 +29,7 @@ GRAPH = ("--graph", "plant.csv", "--network", "plant")
 
 
 @dataclass
-class Gauge:
+class Reading:
     celsius: float
 
 
@@ -171,14 +171,14 @@ async def test_watch_prints_each_message_decoded(plant, programs, tmp_path):
     watch = await programs.vicinal("watch", "watch.url", "--network", "plant")
     await watch.expect("^Watching plant at mqtt://127.0.0.1")
     async with plant.join("a") as a, plant.join("b") as b:
-        a.broadcast(Gauge(21.5))
+        a.broadcast(Reading(21.5))
         call = asyncio.create_task(b.call("a", "ping"))
         a.reply(await a.receive(), "pong")
         await call
     await watch.expect("pong")
     assert await watch.stop(signal.SIGINT) == 0
     assert sorted(line.partition(" ")[2] for line in watch.lines[1:]) == [
-        "a -> *  Gauge(celsius=21.5)",
+        "a -> *  Reading(celsius=21.5)",
         "a -> b  reply 'pong'",
         "b -> a  call 'ping'",
     ]
@@ -197,6 +197,17 @@ async def test_watch_ends_when_its_reader_has_gone(nats, programs):
             await asyncio.wait([ending], timeout=0.02)
     await ending
     assert [line.partition(" ")[2] for line in watch.lines[1:]] == ["a -> *  1"]
+
+
+@starts_python
+@pytest.mark.processes
+@pytest.mark.parametrize("server", [pytest.param("mosquitto", marks=pytest.mark.mosquitto)], indirect=True)
+async def test_watch_gives_way_to_the_node_that_it_displaces(plant, programs):
+    async with plant.join("a") as a, plant.join("b") as b:
+        watch = await programs.vicinal("watch", plant.url("a"), "--network", "plant")
+        await watch.expect("displaces this one")
+        assert await watch.wait() == 2
+        await exchange(a, b, "still here")
 
 
 def describe(encoded_body, topic="plant/a/to/b"):

@@ -1,6 +1,7 @@
 """Connected nodes exchange messages as simulated ones do, and no peer can crash them."""
 
 import asyncio
+import importlib
 import sys
 from dataclasses import dataclass
 
@@ -17,7 +18,7 @@ NOWHERE = "mqtt://127.0.0.1:1"  # never contacted, since no block is entered
 
 
 @dataclass
-class Gauge:
+class BoilerGauge:
     celsius: float
 
 
@@ -28,9 +29,9 @@ def encode(body, sender="b", kind="async", network="plant"):
 @pytest.mark.extended(but=["nats-builtin"])
 async def test_nodes_send_broadcast_and_call(plant, library):
     async with plant.join("a", client=library) as a, plant.join("b", client=library) as b:
-        a.send("b", Gauge(21.5))
+        a.send("b", BoilerGauge(21.5))
         a.broadcast([1, (2, 3)])
-        assert await b.receive() == ("a", Gauge(21.5))
+        assert await b.receive() == ("a", BoilerGauge(21.5))
         assert await b.receive() == ("a", [1, (2, 3)])
         call = asyncio.create_task(a.call("b", "ping"))
         b.reply(await b.receive(), "pong")
@@ -83,6 +84,8 @@ async def test_a_message_from_a_thread_or_after_the_end_is_refused(nats):
             await asyncio.to_thread(a.send, "b", 1)
     with pytest.raises(vicinal.UserError, match="has disconnected"):
         a.send("b", 1)
+    with pytest.raises(vicinal.UserError, match="has disconnected"):
+        await a.receive()
 
 
 async def test_two_starts_draw_different_random_numbers(nats):
@@ -114,8 +117,22 @@ async def test_what_a_node_cannot_read_is_dropped_with_one_warning_for_each_caus
 
 async def test_a_class_arrives_although_its_sender_knows_the_file_by_another_name(nats):
     async with nats.join("a") as a, nats.open_client() as client:
-        client.publish("plant/b/to/a", encode(("vicinal:object", "gauges:Gauge", {"celsius": 3.0})))
-        assert await a.receive() == ("b", Gauge(3.0))
+        client.publish("plant/b/to/a", encode(("vicinal:object", "gauges:BoilerGauge", {"celsius": 3.0})))
+        assert await a.receive() == ("b", BoilerGauge(3.0))
+
+
+async def test_a_class_with_two_namesakes_is_not_guessed(nats, caplog, tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    for module in ("east_wing", "west_wing"):
+        (tmp_path / f"{module}.py").write_text(
+            "import dataclasses\n@dataclasses.dataclass\nclass Damper: ...\n"
+        )
+        importlib.import_module(module)
+    async with nats.join("a") as a, nats.open_client() as client:
+        client.publish("plant/b/to/a", encode(("vicinal:object", "wings:Damper", {})))
+        client.publish("plant/b/to/a", encode("fine"))
+        assert await a.receive() == ("b", "fine")
+    assert "could be that of east_wing and west_wing" in caplog.text
 
 
 @pytest.mark.extended("large messages")
@@ -133,6 +150,15 @@ async def test_a_message_just_below_the_limit_arrives_and_one_above_is_refused(s
         assert np.array_equal((await b.receive()).body, array)
         with pytest.raises(ValueError, match="max_message_mib"):
             a.send("b", np.ones(mib << 17))
+
+
+@pytest.mark.extended("large messages")
+async def test_the_last_of_many_neighbours_gets_its_large_message_too(nats, library):
+    async with nats.join("a", [*range(11), "b"], client=library) as a, nats.join("b") as b:
+        for neighbour in a.neighbours:
+            a.send(neighbour, np.ones(130_000))
+        async with asyncio.timeout(WAIT):
+            assert (await b.receive()).body.sum() == 130_000
 
 
 @pytest.mark.extended("large messages")
@@ -192,11 +218,11 @@ async def test_the_classes_of_an_installed_service_travel(nats, programs):
     (package / "__init__.py").write_text("""
 import asyncio, dataclasses, vicinal
 @dataclasses.dataclass
-class Gauge:
+class BoilerGauge:
     celsius: float
 async def main(url):
     async with vicinal.connect(url, network="plant", id="b", neighbours=["a"]) as node:
-        node.send("a", Gauge(4.0))
+        node.send("a", BoilerGauge(4.0))
 """)
     code = "import asyncio, site, sys; site.addsitedir('site-packages'); import service"
     async with nats.join("a") as a:
@@ -204,4 +230,4 @@ async def main(url):
             "-c", f"{code}; asyncio.run(service.main(sys.argv[1]))", nats.url("b")
         )
         assert (await program.wait(), program.lines) == (0, [])
-        assert await a.receive() == ("b", Gauge(4.0))
+        assert await a.receive() == ("b", BoilerGauge(4.0))

@@ -39,6 +39,10 @@ async def watch_network(
             except Exception as error:  # here it would only break the connection
                 failure.set_exception(error)
 
+    async def give_way(quick_losses: int) -> None:
+        if quick_losses > 1:  # sooner than a node does whose login the watcher has borrowed
+            await connection.refuse_displacement()
+
     connection = ReconnectingConnection("builtin", address, secrets.token_hex(9), receive)
     connection.workload = Workload(codec.MAX_MESSAGE_MIB, silence_seconds=SILENCE_SECONDS)
     keeping = asyncio.create_task(
@@ -46,6 +50,7 @@ async def watch_network(
             [topics.everything_of(network)],
             lambda: report(f"Watching {network} at {address}"),
             on_loss=lambda reason: report(f"{reason}; trying again"),
+            check_losses=give_way,
         )
     )
     try:
