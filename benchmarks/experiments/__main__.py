@@ -1,4 +1,4 @@
-"""Measure experiments in lockstep beside a plain loop and Mesa: ``python -m benchmarks.experiments``.
+"""Measure experiments in lockstep beside two loops and Mesa: ``python -m benchmarks.experiments``.
 
 Each row has a fresh process, in which a small run does the imports first. Mesa is installed into an
 environment of its own, unless ``--mesa`` names one.
@@ -6,6 +6,7 @@ environment of its own, unless ``--mesa`` names one.
 
 import argparse
 import json
+import operator
 import os
 import subprocess
 import sys
@@ -13,6 +14,7 @@ import tempfile
 import venv
 from dataclasses import asdict, replace
 from pathlib import Path
+from statistics import median
 from typing import TYPE_CHECKING
 
 from benchmarks.experiments.cases import EXPERIMENTS, Case
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
 Figures = dict[str, float]
 HERE = Path(__file__).parent.resolve()
 TRIALS = 1000
+PAIRS = 11  # of runs without and with random links
 LOSSY = EXPERIMENTS["lossy links"]
 SHORT_RUNS = EXPERIMENTS["30 short runs"]
 # Each is ten times as large as the experiment that it names.
@@ -84,7 +87,7 @@ def print_header(*columns: str) -> None:
 
 def print_row(name: str, *figures: float) -> None:
     """Print a row, with three digits at most unless a figure is larger."""
-    cells = [f"{x:.2f}" if x < 1 else f"{x:.1f}" if x < 20 else f"{x:,.0f}" for x in figures]
+    cells = [f"{x:.2f}" if x < 2 else f"{x:.1f}" if x < 20 else f"{x:,.0f}" for x in figures]
     print("|", " | ".join([name, *cells]), "|", flush=True)
 
 
@@ -100,6 +103,7 @@ def compare_systems(mesa: str, turns: int) -> dict[str, Figures]:
         "plain loop, ms",
         "vicinal, ms",
         "vicinal, loops",
+        "bare loop, loops",
         "Mesa, loops",
         "vicinal / Mesa",
         "vicinal, MiB",
@@ -108,12 +112,25 @@ def compare_systems(mesa: str, turns: int) -> dict[str, Figures]:
     own = {}
     for name, case in EXPERIMENTS.items():
         (ours,) = measure(sys.executable, "vicinal", [case], turns, beside_loop=True)
+        (bare,) = measure(sys.executable, "bare_loop", [case], turns, beside_loop=True)
         (theirs,) = measure(mesa, "mesa", [case], turns, beside_loop=True)
         times = (1000 * ours["loop_seconds"], 1000 * ours["seconds"])
         ratio = count_loops(ours) / count_loops(theirs)
-        print_row(name, *times, count_loops(ours), count_loops(theirs), ratio, ours["mib"], theirs["mib"])
+        print_row(name, *times, *map(count_loops, (ours, bare, theirs)), ratio, ours["mib"], theirs["mib"])
         own[name] = ours
     return own
+
+
+def measure_links() -> None:
+    """Print the cost of random links, from runs with and without them that take turns in one process."""
+    print_header("experiment", "perfect links, ms", "random links, ms", "paired ratio")
+    for name, case in EXPERIMENTS.items():
+        if case.links:
+            cases = [replace(case, links={}, options={"expected": None}), case] * PAIRS
+            seconds = [x["seconds"] for x in measure(sys.executable, "vicinal", cases, 1, beside_loop=False)]
+            perfect, imperfect = seconds[::2], seconds[1::2]
+            ratio = median(map(operator.truediv, imperfect, perfect))
+            print_row(name, 1000 * median(perfect), 1000 * median(imperfect), ratio)
 
 
 def measure_growth(mesa: str, usual: dict[str, Figures]) -> None:
@@ -174,6 +191,7 @@ def main() -> None:
     chosen = parser.parse_args()
     mesa = chosen.mesa or install_mesa()
     own = compare_systems(mesa, chosen.turns)
+    measure_links()
     measure_growth(mesa, own)
     measure_trials(chosen.turns)
     if chosen.other:

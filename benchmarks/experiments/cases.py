@@ -12,6 +12,10 @@ STEP = 0.05  # of averaging
 RATE = 0.01  # of gradient tracking
 DIMENSION = 10
 SWEPT_LOSSES = (0.0, 0.2)
+SUSCEPTIBLE, INFECTED, RECOVERED = range(3)
+INFECTION = 0.2  # the chance for each infected neighbour that is heard in a round
+RECOVERY = 0.03  # the chance in each round
+Values = dict[int, Any]
 # A job returns the spread of its first run's results, which the plain loop must confirm.
 Job = Callable[[], float]
 
@@ -40,7 +44,11 @@ class Case:
         return nx.random_regular_graph(self.degree, self.agents, seed=seed)
 
     def draw_inputs(self, graph: nx.Graph, seed: int) -> dict[int, Any]:
-        """Return each agent's number, its vector of trials, or its rows of a least-squares problem."""
+        """Return each agent's number, opinion, health, trials or rows of a least-squares problem."""
+        if self.algorithm == "vote":
+            return {i: i for i in graph}
+        if self.algorithm == "infect":
+            return {i: SUSCEPTIBLE if i % 10 else INFECTED for i in graph}
         generator = np.random.default_rng(seed)
         if self.algorithm == "track":
             return {i: (generator.normal(size=(5, DIMENSION)), generator.normal(size=5)) for i in graph}
@@ -55,12 +63,39 @@ def measure_spread(values: Iterable[Any]) -> float:
     return float(np.ptp(np.array(list(values)), axis=0).max())
 
 
+def find_next_health(health: int, infected_neighbours: int, draw: float) -> int:
+    """Return an agent's state after a round of the epidemic, given a uniform number."""
+    if health == SUSCEPTIBLE and draw >= (1 - INFECTION) ** infected_neighbours:
+        return INFECTED
+    return RECOVERED if health == INFECTED and draw < RECOVERY else health
+
+
+def prepare_loop(case: Case, loop: Callable[[nx.Graph, Values, int, dict[str, Any]], Values]) -> Job:
+    """Return the job of a case, given a function of the graph, the inputs, the rounds and the links."""
+
+    def sweep() -> float:
+        results = []
+        for loss in SWEPT_LOSSES:
+            for seed in range(case.seeds):
+                graph = case.draw_graph(seed)
+                results.append(loop(graph, case.draw_inputs(graph, seed), case.rounds, {"loss": loss}))
+        return measure_spread(results[0].values())
+
+    if case.seeds:
+        return sweep
+    graph = case.draw_graph(1)
+    inputs = case.draw_inputs(graph, 1)
+    return lambda: measure_spread(loop(graph, inputs, case.rounds, case.links).values())
+
+
 EXPERIMENTS = {
     "perfect links": Case(),
     "switching edges": Case(links={"up": 0.6}),
     "lossy links": Case(links={"loss": 0.3}),
     "late messages": Case(links={"delay": [0, 3]}),
     "push-sum to one neighbour": Case("push", {"loss": 0.1}),
+    "voter model": Case("vote", {"loss": 0.3}),
+    "epidemic": Case("infect", {"loss": 0.3}),
     "gradient tracking": Case("track", rounds=200),
     "30 short runs": Case(agents=12, degree=4, rounds=40, seeds=15),
     "4 short runs on dense graphs": Case(agents=200, degree=18, rounds=10, seeds=2),

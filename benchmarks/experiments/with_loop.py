@@ -6,12 +6,20 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from benchmarks.experiments.cases import DIMENSION, RATE, STEP, SWEPT_LOSSES, Case, Job, measure_spread
+from benchmarks.experiments.cases import (
+    DIMENSION,
+    INFECTED,
+    RATE,
+    STEP,
+    Case,
+    Job,
+    Values,
+    find_next_health,
+    prepare_loop,
+)
 
 if TYPE_CHECKING:
     import networkx as nx
-
-Values = dict[int, Any]
 
 
 def average(graph: nx.Graph, x: Values, rounds: int, links: dict[str, Any]) -> Values:
@@ -70,20 +78,30 @@ def track(graph: nx.Graph, data: Values, rounds: int, links: dict[str, Any]) -> 
     return x
 
 
+def vote(graph: nx.Graph, x: Values, rounds: int, links: dict[str, Any]) -> Values:
+    """Adopt the opinion of a random neighbour that was heard."""
+    loss = links["loss"]
+    draw = random.Random(1)
+    opinions = []
+    for _ in range(rounds):
+        heard = {i: [x[j] for j in graph[i] if draw.random() >= loss] for i in graph}
+        x = {i: draw.choice(heard[i]) if heard[i] else x[i] for i in graph}
+        opinions.append(len(set(x.values())))
+    return x
+
+
+def infect(graph: nx.Graph, x: Values, rounds: int, links: dict[str, Any]) -> Values:
+    """Catch a disease from the infected neighbours that were heard, and recover from it."""
+    loss = links["loss"]
+    draw = random.Random(1).random
+    infected = []
+    for _ in range(rounds):
+        heard = {i: [x[j] for j in graph[i] if draw() >= loss] for i in graph}
+        x = {i: find_next_health(x[i], heard[i].count(INFECTED), draw()) for i in graph}
+        infected.append([*x.values()].count(INFECTED))
+    return x
+
+
 def prepare(case: Case) -> Job:
     """Return the job of a case."""
-    loop = {"average": average, "push": push, "track": track}[case.algorithm]
-
-    def sweep() -> float:
-        results = []
-        for loss in SWEPT_LOSSES:
-            for seed in range(case.seeds):
-                graph = case.draw_graph(seed)
-                results.append(loop(graph, case.draw_inputs(graph, seed), case.rounds, {"loss": loss}))
-        return measure_spread(results[0].values())
-
-    if case.seeds:
-        return sweep
-    graph = case.draw_graph(1)
-    inputs = case.draw_inputs(graph, 1)
-    return lambda: measure_spread(loop(graph, inputs, case.rounds, case.links).values())
+    return prepare_loop(case, globals()[case.algorithm])

@@ -11,7 +11,17 @@ import networkx as nx  # noqa: TC002 (`batch_run` reads the model's hints)
 import numpy as np
 from mesa.discrete_space import FixedAgent, Network
 
-from benchmarks.experiments.cases import DIMENSION, RATE, STEP, SWEPT_LOSSES, Case, Job, measure_spread
+from benchmarks.experiments.cases import (
+    DIMENSION,
+    INFECTED,
+    RATE,
+    STEP,
+    SWEPT_LOSSES,
+    Case,
+    Job,
+    find_next_health,
+    measure_spread,
+)
 
 
 class Averager(FixedAgent):
@@ -90,6 +100,41 @@ class Tracker(FixedAgent):
         self.y = (self.y + sum(other.sent_y for other in self.neighbours)) / size + self.gradient - old
 
 
+class Voter(FixedAgent):
+    """Adopts the opinion of a random neighbour that was heard."""
+
+    def __init__(self, model: Experiment, cell: Any, x: int) -> None:
+        super().__init__(model)
+        self.cell = cell
+        self.x = x
+
+    def send(self) -> None:
+        """Show the state to the neighbours."""
+        self.sent = self.x
+
+    def receive(self) -> list[int]:
+        """Return the states that the links deliver."""
+        draw = self.random.random
+        loss = self.model.loss
+        return [other.sent for other in self.neighbours if draw() >= loss]
+
+    def advance(self) -> None:
+        """Take the next state."""
+        if opinions := self.receive():
+            self.x = self.random.choice(opinions)
+
+
+class Patient(Voter):
+    """Catches a disease from the infected neighbours that were heard, and recovers from it."""
+
+    def advance(self) -> None:
+        """Take the next state."""
+        self.x = find_next_health(self.x, self.receive().count(INFECTED), self.random.random())
+
+
+AGENT_CLASSES = {"average": Averager, "push": Pusher, "track": Tracker, "vote": Voter, "infect": Patient}
+
+
 class Experiment(mesa.Model):
     """One run. An edge that is down counts as two losses, each with its own draw."""
 
@@ -100,7 +145,7 @@ class Experiment(mesa.Model):
         self.rounds = case.rounds
         _, self.delay = case.links.get("delay", (0, 0))
         self.grid = Network(graph, capacity=1, random=self.random, layout=None)
-        agent_class = {"average": Averager, "push": Pusher, "track": Tracker}[case.algorithm]
+        agent_class = AGENT_CLASSES[case.algorithm]
         for node, private in case.draw_inputs(graph, seed).items():
             agent_class(self, self.grid[node], private)
         for agent in self.agents:

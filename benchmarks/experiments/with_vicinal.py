@@ -7,7 +7,17 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 import vicinal
-from benchmarks.experiments.cases import DIMENSION, RATE, STEP, SWEPT_LOSSES, Case, Job, measure_spread
+from benchmarks.experiments.cases import (
+    DIMENSION,
+    INFECTED,
+    RATE,
+    STEP,
+    SWEPT_LOSSES,
+    Case,
+    Job,
+    find_next_health,
+    measure_spread,
+)
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
@@ -80,6 +90,27 @@ def track(config: AgentConfig) -> Protocol:
     return x
 
 
+def vote(config: AgentConfig) -> Protocol:
+    """Adopt the opinion of a random neighbour that was heard."""
+    opinion = config.private
+    choose = config.random.choice
+    for _ in range(config.rules["rounds"]):
+        heard = yield vicinal.Say(opinion, record={"opinion": opinion})
+        if opinions := [*heard.broadcasts.values()]:
+            opinion = choose(opinions)
+    return opinion
+
+
+def infect(config: AgentConfig) -> Protocol:
+    """Catch a disease from the infected neighbours that were heard, and recover from it."""
+    health = config.private
+    draw = config.random.random
+    for _ in range(config.rules["rounds"]):
+        heard = yield vicinal.Say(health, record={"health": health})
+        health = find_next_health(health, [*heard.broadcasts.values()].count(INFECTED), draw())
+    return health
+
+
 def find_mean(inputs: dict[int, Any]) -> Any:
     """Return the answer of averaging."""
     return np.mean(list(inputs.values()), axis=0)
@@ -98,6 +129,6 @@ def prepare(case: Case) -> Job:
     graph = case.draw_graph(1)
     inputs = case.draw_inputs(graph, 1)
     if function is average and not case.links:
-        options["expected"] = find_mean(inputs)
+        options.setdefault("expected", find_mean(inputs))
     run = partial(vicinal.run, graph, function, private=inputs, links=case.links or None, **options)
     return lambda: measure_spread(run().values.values())
