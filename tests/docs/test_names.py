@@ -22,6 +22,8 @@ UNDEFINED = {
     "inference_mode",
     "loop_start",
     "max_keepalive",
+    "remove_unused_categories",
+    "remove_unused_levels",
     "torch.no_grad",
     "vicinal.costs_format",
     "vicinal.thinned_from",

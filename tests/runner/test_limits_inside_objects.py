@@ -131,7 +131,7 @@ def test_the_input_of_a_mechanism_is_refused():
         vicinal.run(PAIR, "consensus", private={0: share(Event), 1: 0}, lockstep=True, out=False)
 
 
-@pytest.mark.parametrize("count", [90])
+@pytest.mark.parametrize("count", [70, 90])
 def test_a_chain_just_past_the_limit_is_called_too_deep(count):
     with pytest.raises(vicinal.ScenarioError, match="too deeply"):
         vicinal.run(PAIR, idle, private={0: chain(Event, count), 1: 0}, lockstep=True, out=False)
