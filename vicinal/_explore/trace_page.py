@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal._explore.scheduling.audit import needs_audit
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal._results.record.journal.run_trace import SOCKETS_NOT_SHOWN, RunTrace
 from vicinal._show.data_frame import choose_frame_library
@@ -93,7 +92,7 @@ def _repeat_with_trace(failure: Failure) -> TracedRun | None:
         return None
     traced = replace(setup, configs=share_trace(setup.configs, _REPLAY_ENTRIES), warn=lambda text: None)
     faults = FaultsSection.model_validate(failure.faults)
-    world = SeededRun(traced, failure.seed, faults, audit=needs_audit(setup))
+    world = SeededRun(traced, failure.seed, faults, audit=bool(setup.intercept))
     with contextlib.suppress(type(failure)):
         world.run()
     if world.failure is None or (world.failure.check, world.failure.time) != (failure.check, failure.time):

@@ -3,7 +3,6 @@
 import _thread
 import contextlib
 import signal
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._explore.programs.internals import OldObjectWatch
 from vicinal._explore.programs.replacements import replace_threads_and_system_calls
+from vicinal._explore.scheduling.call_watch import WATCH
 from vicinal._explore.scheduling.interruptions import pass_on_interruptions
 from vicinal._explore.scheduling.running_thread import RUNNING
 from vicinal._explore.scheduling.watchdog import TICKS, is_watching
@@ -44,14 +44,12 @@ class Host:
     def find_or_start(cls, world: Surroundings, *, is_audited: bool) -> Host:
         if cls.current is not None and cls.current.world is world:
             return cls.current
-        audit = sys.getprofile() if is_audited else None
+        watcher = WATCH.watcher
         try:
-            if is_audited:
-                sys.setprofile(None)  # it would refuse the watchdog's thread
+            WATCH.watcher = None  # the audit would refuse the watchdog's thread
             return world.cleanups.enter_context(cls(world, is_audited=is_audited)._hosting())
         finally:
-            if is_audited:
-                sys.setprofile(audit)
+            WATCH.watcher = watcher
 
     @contextlib.contextmanager
     def _hosting(self) -> Iterator[Host]:

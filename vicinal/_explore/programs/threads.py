@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NoReturn
 import greenlet
 
 from vicinal._explore.interception.socket_loop import SocketLoop
-from vicinal._explore.scheduling import audit
+from vicinal._explore.scheduling import call_watch
 from vicinal._explore.scheduling.call_sites import list_calling_modules, locate_frame
 from vicinal._explore.scheduling.running_thread import RUNNING, find_running_loop
 from vicinal.node._async.asyncio_internals import outside_running_loop
@@ -136,8 +136,8 @@ class ProgramThread:
             self._switch_back()
 
     def abandon_if_possible(self) -> None:
-        """Do as ``abandon``, unless a signal has struck in the audit's function, which Python must leave."""
-        if audit.__name__ not in list_calling_modules():
+        """Do as ``abandon``, unless a signal has struck in the audit's callback, which Python must leave."""
+        if call_watch.__name__ not in list_calling_modules():
             self.abandon()
 
     def _switch_back(self) -> None:

@@ -6,7 +6,6 @@ import inspect
 import os
 import random
 import socket
-import sys
 import time
 from collections.abc import Callable
 from types import FrameType, ModuleType
@@ -17,13 +16,13 @@ from vicinal._explore.scheduling.call_sites import (
     list_calling_modules,
     read_argument,
 )
+from vicinal._explore.scheduling.call_watch import WATCH
 from vicinal._explore.scheduling.loop import OutsideKind, OutsideSimulation
 from vicinal._explore.scheduling.running_thread import RUNNING
 from vicinal.node._async import condition_checker
 
 if TYPE_CHECKING:
     from vicinal._explore.scheduling.loop import VirtualLoop
-    from vicinal._explore.setup import Setup
 
 
 class OutsideUse(NamedTuple):
@@ -62,40 +61,38 @@ _DATES = (".now", ".utcnow", ".today", "time.time", "time.time_ns")  # simulated
 _CONDITIONS = condition_checker.__name__
 
 
-def needs_audit(setup: Setup) -> bool:
-    """Return whether to audit a single run unasked, to name the calls that ``intercept`` misses."""
-    return setup.intercept and sys.getprofile() is None
-
-
-def can_audit() -> bool:
-    """Return False under a profiler written in C, which `sys.setprofile` cannot restore."""
-    profiler = sys.getprofile()
-    return profiler is None or callable(profiler)
-
-
 def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
-    """Call ``loop.run_ready``. The first call that the seed does not control sets ``loop.error``."""
+    """Call ``loop.run_ready``, which must happen inside ``report_calls``.
 
-    def profile(frame: FrameType, event: str, function: Any) -> None:
-        if event == "c_call":
-            use = describe_builtin_call(function)
-        elif event == "call" and frame.f_code.co_name in ("seed", "as_completed"):
-            use = _describe_python_call(frame)
-        else:
-            return
-        if use is not None and loop.error is None and not _is_exempt(use, loop):
-            loop.error = OutsideSimulation(*use)
-
-    previous = sys.getprofile()
-    if not can_audit():
-        raise RuntimeError("the audit cannot run under a profiler; profile a Simulation without `audit`")
-    loop.is_audited = True
-    sys.setprofile(profile)
+    The first call that the seed does not control sets ``loop.error``.
+    """
+    previous = WATCH.watcher
     try:
+        loop.is_audited = True
+        WATCH.watcher = _StepAudit(loop)
         loop.run_ready(after_each)
     finally:
-        sys.setprofile(previous)
+        WATCH.watcher = previous
         loop.is_audited = False
+
+
+class _StepAudit:
+    """The watcher of one step."""
+
+    def __init__(self, loop: VirtualLoop) -> None:
+        self._loop = loop
+
+    def examine_builtin_call(self, function: Any, caller: FrameType) -> None:
+        if use := describe_builtin_call(function):
+            self._refuse(use)
+
+    def examine_python_call(self, frame: FrameType) -> None:
+        if use := _describe_python_call(frame):
+            self._refuse(use)
+
+    def _refuse(self, use: OutsideUse) -> None:
+        if self._loop.error is None and not _is_exempt(use, self._loop):
+            self._loop.error = OutsideSimulation(*use)
 
 
 def _is_exempt(use: OutsideUse, loop: VirtualLoop) -> bool:

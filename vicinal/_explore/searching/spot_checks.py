@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.notice import Notice
 from vicinal._explore.scheduling.audit import EXEMPT_PACKAGES, describe_builtin_call
 from vicinal._explore.scheduling.call_sites import is_called_through, locate_agent_code, read_argument
+from vicinal._explore.scheduling.call_watch import WATCH
 from vicinal._explore.scheduling.running_thread import RAN_PROGRAM
 from vicinal._explore.setup import notice_once
 
@@ -26,8 +27,6 @@ if TYPE_CHECKING:
 # Watching slows a step down. These plain choices keep it to a small share of a search.
 _FIRST_RUNS = 8  # and after these, the runs whose number is a power of two
 _LONGEST_GAP = 64  # in runs
-_FIRST_CALLBACKS = 20  # after each start of an agent
-_STRIDE = 7  # among the later steps; a prime, so that it seldom keeps pace with a protocol's cycle
 
 # The names of the built-in functions that deserve a closer look.
 _CLOCK_NAMES = ("time", "monotonic", "perf_counter", "clock_gettime")
@@ -45,59 +44,53 @@ class SpotCheck:
     """The watch over one run.
 
     Args:
-        is_first: whether the audit will repeat this run. Then only files are watched, but in every step,
-            because an agent that finds its file in later runs may never write it again.
+        is_first: whether the audit will repeat this run. Then only files are watched, because an agent
+            that finds its file in later runs may never write it again.
     """
 
     def __init__(self, setup: Setup, *, is_first: bool) -> None:
         self._setup = setup
-        self._is_first = is_first
-        self._steps = 0
-        names = _FILE_NAMES | _SQL_HOOK_NAMES
+        self._names = _FILE_NAMES | _SQL_HOOK_NAMES
         if not is_first:
-            names |= _UNSEEDED_NAMES
-
-        def profile(frame: FrameType, event: str, function: Any) -> None:
-            if event == "c_call" and function.__name__ in names:
-                self._examine_call(function, frame)
-
-        self._profile = profile
+            self._names |= _UNSEEDED_NAMES
 
     @classmethod
     def for_run(cls, setup: Setup, number: int) -> SpotCheck | None:
         """Return the watch over a search's run with this number, from 1, or None if it gets none."""
         is_due = number <= _FIRST_RUNS or number.bit_count() == 1 or number % _LONGEST_GAP == 0
-        # A whole program has simulated clocks, and no store. Python allows only one profiler.
-        if not is_due or RAN_PROGRAM in setup.noticed or sys.getprofile() is not None:
+        if not is_due or RAN_PROGRAM in setup.noticed:  # a whole program has simulated clocks, and no store
             return None
         return cls(setup, is_first=number == 1)
 
     def __call__(self, loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
-        """Call ``loop.run_ready``, and watch it if this step is in the sample."""
-        self._steps += 1
-        if not (self._is_first or loop.callbacks_run < _FIRST_CALLBACKS or self._steps % _STRIDE == 0):
-            loop.run_ready(after_each)
-            return
-        sys.setprofile(self._profile)
+        """Call ``loop.run_ready``, which must happen inside ``report_calls``, and watch the agent in it."""
+        previous = WATCH.watcher
         try:
+            WATCH.watcher = self
             loop.run_ready(
                 None if after_each is None else functools.partial(self._call_unwatched, after_each)
             )
         finally:
-            sys.setprofile(None)
+            WATCH.watcher = previous
 
     def _call_unwatched(self, check_conditions: Callable[[], None]) -> None:
-        sys.setprofile(None)
+        WATCH.watcher = None
         check_conditions()
-        sys.setprofile(self._profile)
+        WATCH.watcher = self
 
-    def _examine_call(self, function: Any, frame: FrameType) -> None:
+    def examine_python_call(self, frame: FrameType) -> None:
+        """Do nothing, since only the audit looks at functions that are written in Python."""
+
+    def examine_builtin_call(self, function: Any, caller: FrameType) -> None:
+        """Give a notice if a call writes a file, or uses what the seed does not control."""
+        if function.__name__ not in self._names:
+            return
         if function.__name__ in _SQL_HOOK_NAMES:
             self._setup.noticed.add(_HAS_SQL_HOOK)
         elif function.__name__ in _FILE_NAMES:
             if _writes_file(function, may_query=_HAS_SQL_HOOK not in self._setup.noticed):
                 if not is_called_through(EXEMPT_PACKAGES):
-                    self._note_file(function.__self__, frame)
+                    self._note_file(function.__self__, caller)
                 self._notice(
                     "files",
                     "writes a file",

@@ -3,11 +3,12 @@
 import cProfile
 import subprocess
 import sys
+import time
 
 import pytest
 
 import vicinal
-from vicinal._explore.scheduling.audit import can_audit
+from vicinal.agents import Nondeterministic
 
 PAIR = [(0, 1)]
 # The lock of the README, whose server forgets its owners in a crash.
@@ -104,17 +105,12 @@ def test_a_run_in_processes_returns_on_uvloop():
     assert (result.passed, result.values[0]) == (True, pytest.approx(3, abs=1e-3))
 
 
-async def become_ready(node):
-    node.state["ready"] = True
+def test_a_search_under_a_profiler_is_audited():
+    async def read_clock(node):
+        node.state["began"] = time.perf_counter()
 
-
-@pytest.mark.vicinal_unchecked
-def test_a_search_under_a_profiler_is_audited(caplog):
-    with cProfile.Profile():
-        assert can_audit()
-        tried = vicinal.explore(PAIR, become_ready, duration=1, steps=600, always=[lambda net: True])
-    assert tried.runs > 1
-    assert "skips its audit" not in caplog.text
+    with cProfile.Profile(), pytest.raises(Nondeterministic, match=r"uses time\.perf_counter"):
+        vicinal.explore(PAIR, read_clock, duration=1, steps=600, always=[lambda net: True])
 
 
 @pytest.mark.extended("starts processes")
