@@ -77,11 +77,14 @@ def median_ratio(first, second):
 
 
 def install_simulators():
-    """Make SimPy and mango importable."""
+    """Make SimPy, mango and simloop importable."""
     place = Path(sys.prefix) / "simulators"
-    if not place.exists():
-        install = [sys.executable, "-m", "pip", "install", "--quiet", "--target", place]
-        subprocess.run([*install, "--requirement", HERE / "peers" / "simulators.txt"], check=True)
+    wanted = HERE / "peers" / "simulators.txt"
+    installed = place / wanted.name
+    if not installed.exists() or installed.read_text() != wanted.read_text():
+        install = [sys.executable, "-m", "pip", "install", "--quiet", "--upgrade", "--target", place]
+        subprocess.run([*install, "--requirement", wanted], check=True)
+        wanted.copy(installed)
     sys.path.append(str(place))
 
 
