@@ -67,7 +67,8 @@ def _is_gap(value: object) -> bool:
     """Return whether a value is one of those that pandas has for a missing entry."""
     if isinstance(value, float):
         return math.isnan(value)
-    return name_known_type(value.__class__) in ("pandas.NAType", "pandas.NaTType")
+    cls: Any = type(value)
+    return (name_known_type(cls) or "") in ("pandas.NAType", "pandas.NaTType")
 
 
 def is_decimal(value: object) -> bool:
