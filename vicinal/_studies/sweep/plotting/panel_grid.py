@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, pairwise
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
 from vicinal._base.spelling import format_count
@@ -108,7 +108,7 @@ class PanelGrid:
         else:
             _require_enough_axes(len(arrangement.axes), layout, len(facets), metrics)
             self.panels = list(arrangement.axes)
-            self.figure = self.panels[0].get_figure(root=True)
+            self.figure = cast("Figure", self.panels[0].get_figure(root=True))
             self.inches = self.panels[0].bbox.height / self.figure.dpi
             _LAYOUTS.update(dict.fromkeys(self.panels, layout))
         self.blocks = [self.panels[k : k + len(facets)] for k in range(0, len(self.panels), len(facets))]
@@ -230,7 +230,7 @@ def list_legend_groups(layout: KeyLayout, *, has_loose_points: bool = False) -> 
     for hue, name in zip(hues, layout.list_names("hue"), strict=False):
         look = layout.choose_look(hue, styles[0])
         marker = "none" if has_styles and has_loose_points else look.marker
-        dashes = "solid" if has_styles else look.dashes
+        dashes: Any = "solid" if has_styles else look.dashes
         line = Line2D([], [], color=look.colour, linestyle=dashes, marker=marker, markersize=4.5)
         colours.append((line, name or "all runs"))
     if not has_styles:
