@@ -29,7 +29,8 @@ class _HashedRoundColumns(LinkColumns):
             ends = [(min(pair), max(pair)) for pair in ends]
         texts = (f"{key}/{self.seed}/{i}/{j}/{round_}" for round_ in rounds for i, j in ends)
         words = [int.from_bytes(blake2b(text.encode(), digest_size=_DRAW_BYTES).digest()) for text in texts]
-        return np.array(words, float).reshape(len(rounds), len(ends)) / 2 ** (8 * _DRAW_BYTES)
+        draws: NDArray[np.float64] = np.array(words, float) / 2 ** (8 * _DRAW_BYTES)
+        return draws.reshape(len(rounds), len(ends))
 
 
 def use_stored_draws(directory: Path) -> AbstractContextManager[None]:
