@@ -146,7 +146,7 @@ async def main() -> None:
     server: Server = options.server
     async with EmbeddedBroker(list(GRANTS.values()), server) as broker:
         if options.only != "memory":
-            await print_rates(broker.address.port, 3000 * options.scale, options.turns)
+            await print_rates(broker.address.port, 2000 * options.scale, options.turns)
         if options.only != "rates":
             await print_memory(broker, 100_000 * options.scale, 100 * options.scale)
 

@@ -50,6 +50,7 @@ async def test_a_node_has_its_inputs_and_the_users_own_names(nats):
         assert await b.receive() == (first, "hello")
 
 
+@pytest.mark.extended("imports the simulator")
 async def test_a_graph_gives_the_directions_and_attributes_that_a_simulation_has(nats):
     graph = nx.DiGraph([("a", "b", {"ohm": 2.0}), ("b", "c"), ("c", "a")])
 
