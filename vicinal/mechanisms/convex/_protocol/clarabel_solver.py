@@ -9,7 +9,12 @@ import clarabel
 import numpy as np
 from scipy import sparse
 
-from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+from vicinal.mechanisms.convex._protocol.convex_program import (
+    Array,
+    ConvexProgram,
+    largest_entry,
+    locate_nonzeros,
+)
 
 _TOLERANCE = 1e-11
 # The least duality gap that a float64 can show in a cost of the order 1: about five of its steps.
@@ -82,7 +87,7 @@ def _compress_columns(matrix: Any) -> Any:
     """
     if sparse.issparse(matrix):
         return sparse.csc_matrix(matrix)
-    columns, rows = matrix.T.nonzero()
+    columns, rows = locate_nonzeros(matrix.T)
     starts = columns.searchsorted(np.arange(matrix.shape[1] + 1))
     return sparse.csc_array((matrix[rows, columns], rows, starts), matrix.shape)
 

@@ -23,6 +23,11 @@ def broadcast_to_vector(value: ArrayLike, length: int) -> Array:
     return np.full(length, value, dtype=np.float64)
 
 
+def locate_nonzeros(matrix: Array) -> tuple[Array, Array]:
+    """Return the rows and columns of a matrix's nonzero entries, several times as fast as ``np.nonzero``."""
+    return np.divmod(np.flatnonzero(matrix != 0), max(matrix.shape[1], 1))
+
+
 @dataclass(frozen=True)
 class ConvexProgram:
     """One agent's convex program in matrix form, over its vector of decision variables z.
@@ -83,26 +88,16 @@ class ConvexProgram:
 
         The units are a least-squares fit to the logarithms of the constraints, and are at most ``cap``.
         """
-        n = len(self.q)
-        entries = np.abs(np.column_stack([np.vstack([self.A, self.G]), np.concatenate([self.b, self.h])]))
         sizes = np.array([1] * (len(self.b) + self.linear_row_count) + [size for _, size in self.cones], int)
+        entries = np.empty((sizes.sum(), len(self.q) + 1))
+        np.concatenate([self.A, self.G], out=entries[:, :-1])
+        entries[:, -1] = np.concatenate([self.b, self.h])
         if self.cones:  # all constraint rows of one cone must be scaled by the same factor
-            entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
-        unit, fitted = np.ones(n + 1), entries > 0
-        # Fit the scale factors twice. The second fit ignores any coefficient that is tiny compared with the
-        # others in the same constraint.
-        for _ in range(2):
-            pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
-            mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]
-            normal = np.diag(pattern.sum(0) + 1e-10) - pattern.T @ mean
-            change = np.linalg.solve(normal[:n, :n], (mean.T @ logs.sum(1) - logs.sum(0))[:n])
-            unit[:n] = np.minimum(unit[:n] * np.exp(change), cap)
-            row = (entries * unit).max(1)
-            fitted = entries * unit > 1e-4 * row[:, None]
+            entries = np.maximum.reduceat(np.abs(entries), sizes.cumsum() - sizes)
+        d, row = _fit_units(entries, cap)
         row = np.repeat(np.where(row > 0, row, 1.0), sizes)
         equal = row[: len(self.b)]
         below = row[len(self.b) :]
-        d = unit[:n]
         scaled = replace(
             self,
             P=self.P * d * d[:, None],
@@ -114,6 +109,38 @@ class ConvexProgram:
             h=self.h / below,
         )
         return scaled, d
+
+
+def _fit_units(constraints: Array, cap: Array | float) -> tuple[Array, Array]:
+    """Return the unit of each variable, and each constraint's largest term in these units. The last column of
+    the ``constraints`` has their constants.
+    """
+    n = constraints.shape[1] - 1
+    rows, columns = locate_nonzeros(constraints)
+    entries = np.abs(constraints[rows, columns])
+    unit, is_fitted = np.ones(n + 1), np.ones(len(entries), bool)
+    # Fit the scale factors twice. The second fit ignores any coefficient that is tiny compared with the
+    # others in the same constraint.
+    for is_first in (True, False):
+        fitted = rows[is_fitted], columns[is_fitted]
+        if is_first or not is_fitted.all():
+            mean, normal = _build_normal_matrix(*fitted, constraints.shape)
+        logs = np.zeros(constraints.shape)
+        logs[fitted] = np.log((entries * unit[columns])[is_fitted])
+        change = np.linalg.solve(normal[:n, :n], (mean.T @ logs.sum(1) - logs.sum(0))[:n])
+        unit[:n] = np.minimum(unit[:n] * np.exp(change), cap)
+        terms, largest = entries * unit[columns], np.zeros(len(constraints))
+        np.maximum.at(largest, rows, terms)
+        is_fitted = terms > 1e-4 * largest[rows]
+    return unit[:n], largest
+
+
+def _build_normal_matrix(rows: Array, columns: Array, shape: tuple[int, ...]) -> tuple[Array, Array]:
+    """Return the weights that average each row over these entries, and the normal matrix of their fit."""
+    pattern, mean = np.zeros(shape), np.zeros(shape)
+    pattern[rows, columns] = 1.0
+    mean[rows, columns] = 1 / np.bincount(rows)[rows]
+    return mean, np.diag(np.bincount(columns, minlength=shape[1]) + 1e-10) - pattern.T @ mean
 
 
 def measure_violation(program: ConvexProgram, z: Array) -> float:

@@ -142,13 +142,24 @@ def _box_constrained_program(
     A variable with equal bounds is fixed by an equation, because the inequalities must have an interior.
     """
     n = len(low)
-    eye, free = np.eye(n), low != high
-    A, b = map(np.concatenate, zip((eye[~free], low[~free]), *equal, strict=True))
-    G, h = map(np.concatenate, zip((eye[free], high[free]), (-eye[free], -low[free]), *below, strict=True))
-    finite, P = np.isfinite(h), np.diag(2 * broadcast_to_vector(square, n))
-    return ConvexProgram(
-        P, broadcast_to_vector(linear, n), 0.0, A, b, G[finite], h[finite], use, np.zeros(len(use))
-    )
+    free = low != high
+    capped, floored = np.flatnonzero(free & np.isfinite(high)), np.flatnonzero(free & np.isfinite(low))
+    bounds = _select_variables(np.r_[capped, floored], n, np.repeat([1.0, -1.0], [len(capped), len(floored)]))
+    fixed = _select_variables(np.flatnonzero(~free), n, 1.0)
+    A, b = map(np.concatenate, zip((fixed, low[~free]), *equal, strict=True))
+    G, h = bounds, np.r_[high[capped], -low[floored]]
+    if below:
+        G, h = map(np.concatenate, zip((G, h), *below, strict=True))
+        G, h = G[np.isfinite(h)], h[np.isfinite(h)]
+    P = np.diag(2 * broadcast_to_vector(square, n))
+    return ConvexProgram(P, broadcast_to_vector(linear, n), 0.0, A, b, G, h, use, np.zeros(len(use)))
+
+
+def _select_variables(variables: Array, count: int, factors: Array | float) -> Array:
+    """Return a row for each of these ``variables``, with its factor as the only entry."""
+    rows = np.zeros((len(variables), count))
+    rows[np.arange(len(variables)), variables] = factors
+    return rows
 
 
 def _load_program(periods: int, hours: Array, *, power: Profile) -> ConvexProgram:
@@ -174,8 +185,9 @@ def _vehicle_program(
     """Build a vehicle's program. It ignores ``min_power``, which is not convex. Rounding turns that into
     ``floor``, the least power in each period of the stay, which is no key of a scenario.
     """
-    use = np.eye(periods)[:, arrive:depart].copy()
-    n, parked = use.shape[1], hours[arrive:depart]
+    parked = hours[arrive:depart]
+    n = len(parked)
+    use = np.eye(periods, n, -arrive)
     charged = efficiency * parked[None], broadcast_to_vector(energy, 1)
     return _box_constrained_program(
         broadcast_to_vector(floor, n),

@@ -5,12 +5,14 @@ Times are whole milliseconds from the start of the plan.
 
 import itertools
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.notice import Notice
+from vicinal._base.spelling import format_count
 from vicinal.interface.errors import Invalid, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, STRICTEST
 from vicinal.mechanisms.convex._scenario.stays import fits_whole_periods, locate_stay
@@ -27,6 +29,11 @@ _SECOND, _MINUTE, _HOUR = 1000, 60_000, 3_600_000
 _COARSE_STAY_STEP = 5 * _MINUTE
 # As many as a day has coarse steps, so that no fleet costs a day's plan more.
 _MAX_STAY_CUTS = 288
+_QUARTER_HOUR_SECONDS = 900
+# From so many agents times pairs of periods, a plan takes several seconds (benchmarks/depot.py).
+_MANY_BID_ENTRIES = 4e6
+# Quarter hours are worth offering if they leave at most this share of the periods.
+_WORTHWHILE_SHARE = 2 / 3
 
 # The key of each vehicle that has a time of arrival or departure -> the result of ``locate_stay``.
 type _Stays = Mapping[str, Mapping[str, float]]
@@ -107,9 +114,7 @@ class TimedInputs:
             finest = max(cuts, key=lambda key: len(cuts[key]), default="")
             cause = f"the rows of {finest}" if len(edges) > MAX_PERIODS + 1 else "arrivals and departures"
             raise _too_many_periods(cause, periods, _advise_fewer_periods(usual_step))
-        tight = [
-            key for key, stay in stays.items() if not fits_whole_periods(self.devices[key], stay, periods)
-        ]
+        tight = self._find_tight_stays(stays, periods)
         stay_cuts |= _to_milliseconds({key: stays[key] for key in tight})
         periods = _cut_at(whole, edges, stay_cuts.values())
         if periods.count > MAX_PERIODS:
@@ -117,6 +122,36 @@ class TimedInputs:
             advice = "fewer of them in one plan, or less energy for some, so that it fits a stay that is "
             raise _too_many_periods(cause, periods, advice + "10 min shorter")
         return periods
+
+    def offer_quarter_hours(self, periods: Periods, agents: int) -> Iterator[Notice]:
+        """Yield a notice if the stays have cut a plan into so many ``periods`` that it is slow."""
+        count, rest = divmod(round(periods.span), _QUARTER_HOUR_SECONDS)
+        if (
+            agents * periods.count**2 < _MANY_BID_ENTRIES
+            or not 0 < count <= _WORTHWHILE_SHARE * periods.count
+        ):
+            return
+        start, end = periods.edge(0), periods.edge(periods.count)
+        if any(len(periods.localise(x).list_row_starts(start, end)) > count for x in self.series.values()):
+            return  # the user has asked for finer periods, which quarter hours would average
+        stays, quarters = self._locate_stays(periods), periods.divide_equally(_QUARTER_HOUR_SECONDS, count)
+        whole = f", with a plan that is {rest / 60:g} min shorter," if rest else ""
+        text = (
+            f"arrivals and departures cut the plan into {periods.count} periods, which is slow for {agents} "
+            f"agents; environment.hours = 0.25{whole} leaves {count} and is quicker, but shortens each stay "
+            "to whole quarter hours, which may cost more"
+        )
+        if tight := self._find_tight_stays(stays, quarters):
+            text += (
+                f", and leaves too little time for {format_count(len(tight), 'vehicle')}, first {tight[0]}"
+            )
+        yield Notice("slow", text)
+
+    def _find_tight_stays(self, stays: _Stays, periods: Periods) -> list[str]:
+        """Return the vehicles whose need does not fit the whole periods of their stay."""
+        return [
+            key for key, stay in stays.items() if not fits_whole_periods(self.devices[key], stay, periods)
+        ]
 
     def _cut_equally(self, whole: Periods, usual_step: float, cuts: Mapping[str, Array]) -> Periods:
         """Return the longest equal periods that divide the ``usual_step``, and have all ``cuts`` as edges."""
