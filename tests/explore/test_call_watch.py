@@ -5,6 +5,7 @@ import concurrent.futures
 import sys
 import time
 
+import pydantic
 import pytest
 
 from vicinal import Simulation, search
@@ -28,6 +29,21 @@ def test_the_audit_sees_a_clock_on_a_line_that_has_called_other_functions_before
     with pytest.raises(Nondeterministic, match=r"uses time\.process_time"):
         Simulation(PAIR, call_harmless_functions_and_then_a_clock, audit=True).run()
     assert list_monitoring_tools() == tools
+
+
+class Stamped(pydantic.BaseModel):
+    _made: float = pydantic.PrivateAttr(default_factory=time.process_time)
+
+
+def test_the_audit_sees_a_clock_that_makes_the_default_of_an_arriving_instance():
+    async def exchange(node):
+        stamped = object.__new__(Stamped)
+        stamped.__setstate__({"__dict__": {}, "__pydantic_fields_set__": set()})
+        node.broadcast(stamped)
+        await node.receive()
+
+    with pytest.raises(Nondeterministic, match=r"uses time\.process_time"):
+        Simulation(PAIR, exchange, audit=True).run()
 
 
 @pytest.mark.parametrize("step", range(30, 33))

@@ -27,7 +27,9 @@ else:
     _BaseSocket = socket.socket
 
 _MAX_DATAGRAMS = 1024  # that wait in one socket, which drops further ones as a real one does
-_DONT_WAIT = getattr(socket, "MSG_DONTWAIT", 0)  # Windows lacks it
+# These are plain numbers, because `&` is slow for the members of an enum.
+_DONT_WAIT = int(getattr(socket, "MSG_DONTWAIT", 0))  # Windows lacks it
+_PEEK = int(socket.MSG_PEEK)
 _MAX_PORT = 65_535
 
 
@@ -280,7 +282,7 @@ class DatagramSocket(SimulatedSocket):
     def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, Address]:
         self._require_ready(writing=False, flags=flags)
         datagrams = self._queue.datagrams
-        data, sender = datagrams[0] if flags & socket.MSG_PEEK else datagrams.popleft()
+        data, sender = datagrams[0] if flags & _PEEK else datagrams.popleft()
         return data[:size], sender
 
     def shutdown(self, how: int) -> None:
@@ -435,7 +437,7 @@ class StreamSocket(SimulatedSocket):
         if state.error and not state.unread and not state.received_eof:
             raise _error(state.take_error())
         data = bytes(state.unread[:size])
-        if flags & socket.MSG_PEEK:
+        if flags & _PEEK:
             self._has_peeked = True
             return data, None
         if not self._has_peeked:

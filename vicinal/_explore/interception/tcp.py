@@ -173,7 +173,10 @@ class TcpNetwork:
             end.lost.append((segment, payload))
 
     def _find_end(self, connection: int, address: Address) -> TcpEnd | None:
-        return next((end for end in self.connections.get(connection, ()) if end.local == address), None)
+        for end in self.connections.get(connection, ()):
+            if end.local == address:
+                return end
+        return None
 
     def _send(self, end: TcpEnd, segment: Segment) -> None:
         sender = end.local[0]
