@@ -26,7 +26,8 @@ CONSTANT = "_constant"
 # the mirror image, which has the key MIRRORED.
 BELOW_ZERO = "_below_zero"
 MIRRORED = "_mirrored"
-# It adds this to the utilities for a public good with several features, unless all floors are 0.
+# It adds this to the utilities for a public good with several features, unless all floors are 0. None
+# stands for no floor.
 LEVEL_FLOORS = "_level_floors"
 _ADDED_KEYS = (
     MOST,

@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 
 import vicinal
+from vicinal.node.utilities._bundles.newton import LevelSearch
+from vicinal.node.utilities._bundles.unfloored_search import UnflooredLevelSearch
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.topologies import ScenarioError
 
@@ -178,7 +180,13 @@ def test_masked_sums_obey_the_floor(form, floor, level):
 @pytest.mark.parametrize("form", ["functions", "quadratic-form"])
 @pytest.mark.parametrize(
     ("floor", "levels"),
-    [(-40, [-20, 4]), ([-10, 0], [-10, 0]), ([-10, -30], [-10, -1]), ([-40, 6], [-21, 6])],
+    [
+        ("none", [-20, 4]),
+        (-40, [-20, 4]),
+        ([-10, 0], [-10, 0]),
+        ([-10, -30], [-10, -1]),
+        ([-40, 6], [-21, 6]),
+    ],
 )
 def test_each_feature_has_its_own_floor(mechanism, form, floor, levels):
     # The sum is -3 (u^2 + uv + v^2) up to a constant, where u = x + 20 and v = y - 4.
@@ -191,7 +199,7 @@ def test_each_feature_has_its_own_floor(mechanism, form, floor, levels):
     result = run(utilities, floor, mechanism, features=2, out="run")
     assert result, result.verdict
     assert result.allocation["a"] == pytest.approx(levels, abs=1e-4)
-    assert ("environment.floor" in result.report()) == (floor != -40)
+    assert ("environment.floor" in result.report()) == isinstance(floor, list)
     assert_checked(result)
 
 
@@ -202,6 +210,64 @@ def test_separate_features_have_their_own_floors():
     assert "feature 1 is as low as environment.floor allows" in " ".join(result.report().split())
 
 
-def test_functions_of_several_features_need_a_number_as_their_floor():
-    with pytest.raises(ScenarioError, match=r'environment\.floor: got "none".*a number below every level'):
-        run([lambda x, y: -(x**2) - y**2] * 3, "none", features=2)
+def wish_for_pairs(centres, unit=1.0, coupling=1.0):
+    def loss(u, v):
+        return u**2 + coupling * u * v + v**2
+
+    return [lambda x, y, p=p, q=q: -loss(x / unit - p, y / unit - q) for p, q in centres]
+
+
+COLD = [(-18, 3), (-22, 3), (-20, 6)]
+
+
+@pytest.mark.extended("joint searches")
+@pytest.mark.parametrize(
+    ("utilities", "levels", "unit"),
+    [
+        (wish_for_pairs(COLD, 1e-6), [-20, 4], 1e-6),
+        (wish_for_pairs(COLD, 1e6), [-20, 4], 1e6),
+        (wish_for_pairs([(-18, -300), (-22, -300), (-20, -600)], coupling=-1.9), [-20, -400], 1),
+        (wish_for_pairs([(-3, 3), (1, 3), (2, 6)]), [0, 4], 1),
+        (wish_for_pairs([(0, 3)] * 3, coupling=0), [0, 3], 1),
+        (wish_for_pairs([(0, 0)] * 3), [0, 0], 1),
+        ([lambda x, y: log(x + 30), lambda x, y: 2 * log(y), lambda x, y: -x - y], [-29, 2], 1),
+        ([lambda x, y: 3 * log(x), lambda x, y: 2 * log(y), lambda x, y: -x - y], [3, 2], 1),
+    ],
+)
+def test_functions_of_several_features_may_have_no_floor(utilities, levels, unit):
+    result = run(utilities, "none", features=2, out="run")
+    assert result, result.verdict
+    assert [x / unit for x in result.allocation["a"]] == pytest.approx(levels, abs=1e-4)
+    assert "environment.floor" not in result.report()
+    assert_checked(result)
+
+
+@pytest.mark.extended("a joint search")
+@pytest.mark.parametrize("centres", [[(0, 0)] * 3, [(-3, 3), (1, -1), (2, -2)]])
+def test_levels_of_zero_above_a_negative_floor_pass_the_check(centres):
+    result = run(wish_for_pairs(centres), -5, features=2, out="run")
+    assert (result.passed, result.allocation["a"]) == (True, pytest.approx([0, 0], abs=1e-9))
+    assert_checked(result)
+
+
+@pytest.mark.extended("a joint search")
+def test_a_search_that_stops_at_zero_fails_if_there_is_no_floor(monkeypatch):
+    monkeypatch.setattr(UnflooredLevelSearch, "run", LevelSearch.run)
+    result = run(wish_for_pairs(COLD), "none", features=2)
+    assert (result.passed, result.allocation["a"][0]) == (False, pytest.approx(0))
+
+
+@pytest.mark.extended("joint searches")
+@pytest.mark.parametrize(
+    ("utility", "message"),
+    [
+        (lambda x, y: -x - (y - 2) ** 2, "keeps rising as feature 0 falls; expected a number"),
+        (lambda x, y: -x - x**1.5 - (y - 2) ** 2, "feature 0 falls to 0, below which a utility is undefined"),
+        ({"family": "log", "w": [0.1, 9], "s": [1, 1]}, "agent a has the family log, which holds from 0"),
+    ],
+)
+def test_features_that_nothing_stops_from_falling_need_a_floor(utility, message):
+    utilities = [utility, lambda x, y: -x - y, lambda x, y: -x - y]
+    with pytest.raises(ScenarioError, match=message):
+        run(utilities, "none", features=2)
+    assert run(utilities, 0, features=2).passed

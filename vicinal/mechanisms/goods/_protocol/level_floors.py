@@ -28,4 +28,4 @@ def find_level_origins(rules: Mapping[str, Any]) -> Vector:
     as it can, so that a floor far below the best level costs no digits.
     """
     floors = read_level_floors(rules)
-    return floors if rules.get("joint_prices") else np.maximum(floors, 0.0)
+    return floors if rules.get("joint_prices") and has_level_floor(rules) else np.maximum(floors, 0.0)

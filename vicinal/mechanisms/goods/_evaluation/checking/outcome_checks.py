@@ -27,6 +27,7 @@ from vicinal.mechanisms.goods._protocol.level_floors import (
 )
 from vicinal.mechanisms.goods._protocol.price_search.participant import equal_share
 from vicinal.mechanisms.goods._protocol.scales import (
+    FINEST_ACCURACY,
     compute_scales_centrally,
     fill_promised_scale,
     has_joint_limits,
@@ -133,10 +134,12 @@ class OutcomeChecks:
         # That round may be a step away from the outcome, so the two need agree only to half the digits.
         precision = math.sqrt(self.accuracy)
         payments = max(self.money, math.fsum(map(abs, self.taxes.values())))
+        # A level of 0 keeps the rounding error of the floor from which the search has set out.
+        rounding = FINEST_ACCURACY * np.abs(find_level_origins(self.rules)).max() if self.public else 0.0
         for i, x, tax in zip(self.agents, amounts, taxes.tolist(), strict=True):
             if abs(tax - self.taxes[i]) > precision * payments:
                 yield f"agent {i} has recorded another tax than it reports"
-            elif np.abs(x - self.allocation[i]).max() > precision * self.largest:
+            elif np.abs(x - self.allocation[i]).max() > max(precision * self.largest, rounding):
                 yield f"agent {i} has recorded another amount than it reports"
             elif (loss := self._measure_loss(i, x, tax)) is not None and loss > self.accuracy:
                 yield f"agent {i} loses by taking part in the last recorded round"
