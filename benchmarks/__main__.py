@@ -43,6 +43,7 @@ PARTS = {
     "faults": "chaos --what all --repeats 1 --seconds 5",
     "lost": "large_messages",
     "connect": "connected",
+    "search": "explore_speed",
 }
 
 

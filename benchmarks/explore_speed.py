@@ -1,4 +1,4 @@
-"""Measure searches with 3 and 30 clients, beside simloop: ``python -m benchmarks.explore_speed``.
+"""Measure searches with 3 and 30 clients, beside simloop: ``python -m benchmarks search``.
 
 Both sides run the same agents without faults, for the same seeds. vicinal's time is that of one call of
 ``search``, with its audit, its spot checks and a condition after every step. The cost of a step is that of
