@@ -38,6 +38,14 @@ def test_a_reserved_character_gets_advice_that_works(password):
         ("mqtt://flats:Qq@host/topic", "nothing may follow the port"),
         ("mqtt://flats:Qq@", "no host given"),
         ("mqtt://flats:Qq@[host]", "expected mqtt://"),
+        ("mqtt://flats:Qq", "'mqtt://flats...': expected a port number"),
+        ("mqtt://flats:12-Qq", "'mqtt://flats...': expected a port number"),
+        ("mqtt://flats:Qq%40host:1883", "expected a port number"),
+        ("mqtt://host:1883@flats:Qq", "expected a port number"),
+        ("mqtt://host:1883 flats Qq", "expected a port number"),
+        ("mqtt://host:1883?user=flats&password=Qq", "'mqtt://host:1883...': nothing may follow the port"),
+        ("mqtt://flats:Qq\udce4@[::1]:1883", "'mqtt://***@[::1]:1883': it has a byte that is no character"),
+        ("Qq", "expected mqtt://"),
     ],
 )
 def test_another_mistake_is_named_without_the_password(url, problem):
