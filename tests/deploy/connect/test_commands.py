@@ -127,6 +127,14 @@ def test_a_node_that_joins_the_graph_leaves_the_other_passwords_alone(tmp_path):
     assert "user agent-d" in (tmp_path / "logins/mosquitto.acl").read_text()
 
 
+def test_a_login_file_has_its_nodes_name_if_a_file_can(tmp_path):
+    (tmp_path / "plant.csv").write_text("source,target\nZoë,Ann Lee\nAnn Lee,a/b\n", "utf-8")
+    assert main(["broker", *GRAPH, "--at", "mqtts://mosquitto.example"]) == 0
+    ann, zoe, slashed = sorted(file.name for file in (tmp_path / "logins").glob("agent-*"))
+    assert (ann, zoe) == ("agent-Ann Lee.url", "agent-Zoë.url")
+    assert slashed.startswith("agent-a_b-")
+
+
 @pytest.mark.parametrize(
     ("command", "text"),
     [
@@ -142,6 +150,10 @@ def test_a_node_that_joins_the_graph_leaves_the_other_passwords_alone(tmp_path):
         ("watch mqtt://u:secret@x --network a/b", "network: got 'a/b'"),
         ("watch mqtt://u:secret@x:port --network plant", "expected a port number"),
         ("watch u:secret@x --network plant", "expected mqtt://HOST:PORT"),
+        ("watch mqtt://u:secret --network plant", "expected a port number"),
+        ("watch plant --network mqtt://u:secret@x", "--network takes no URL"),
+        ("broker --listen mqtt://u:secret@x", "--listen takes no URL"),
+        ("broker --graph mqtt://u:secret@x --network plant", "--graph takes no URL"),
     ],
 )
 def test_a_mistake_exits_with_2_and_shows_no_password(command, text, capsys):

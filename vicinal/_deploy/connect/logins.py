@@ -1,6 +1,7 @@
 """The folder in which ``vicinal broker`` keeps its passwords and certificates across starts."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import quote
@@ -21,20 +22,24 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
 AUTHORITY_FILE = "ca.pem"
-_SHARED_USER = "nodes"
+SHARED_URL_FILE = "nodes.url"
 _CERTIFICATE_DAYS = 365  # as in `vicinal deploy machines`
+_FILE_NAME = re.compile(r"[\w .'-]{1,64}")  # every system allows these
 
 
-def grant_everything() -> access.Grant:
-    """Return one login for all nodes of any network."""
-    return access.Grant(_SHARED_USER, access.new_password(), ("#",), ("#",))
+def grant_everything() -> dict[str, access.Grant]:
+    """Return one login for all nodes of any network, by the name of its file."""
+    return {SHARED_URL_FILE: access.Grant("nodes", access.new_password(), ("#",), ("#",))}
 
 
-def grant_graph(graph: Path, network: str) -> list[access.Grant]:
-    """Return a login for each node, and one that may read the whole network."""
-    configs = configure_nodes(graph).values()
-    nodes = [access.agent_grant(network, x.agent, x.hears, x.heard_by, one_way=True) for x in configs]
-    return [*nodes, access.recorder_grant(network)]
+def grant_graph(graph: Path, network: str) -> dict[str, access.Grant]:
+    """Return a login for each node, and one that may read the whole network, by the names of their files."""
+    grants = {}
+    for node, config in configure_nodes(graph).items():
+        name = node if _FILE_NAME.fullmatch(str(node)) else config.agent
+        grant = access.agent_grant(network, config.agent, config.hears, config.heard_by, one_way=True)
+        grants[f"agent-{name}.url"] = grant
+    return grants | {"recorder.url": access.recorder_grant(network)}
 
 
 def format_url(address: Address, grant: access.Grant) -> str:
@@ -53,13 +58,11 @@ class LoginFolder:
         with report_unwritable(path):
             make_private_folder(path)
 
-    def locate_url(self, grant: access.Grant) -> Path:
-        """Return the file that holds a user's URL."""
-        return self.path / f"{grant.user}.url"
+    def keep_logins(self, grants: Mapping[str, access.Grant], address: Address) -> list[access.Grant]:
+        """Write each user's URL to its file, and return the grants. A password that a file has stays."""
+        return [self._keep_login(self.path / name, grant, address) for name, grant in grants.items()]
 
-    def keep_login(self, grant: access.Grant, address: Address) -> access.Grant:
-        """Write a user's URL, and return its grant. A password that the folder already has stays."""
-        file = self.locate_url(grant)
+    def _keep_login(self, file: Path, grant: access.Grant, address: Address) -> access.Grant:
         if file.exists():
             grant = replace(grant, password=parse_url(read_url_file(file)).password or grant.password)
         self._write(file.name, f"{format_url(address, grant)}\n".encode())
