@@ -1,7 +1,7 @@
 """Time the plan of a depot whose cars come and go at any minute: ``python -m benchmarks.depot``.
 
-Each depot is also planned with its stays widened to whole hours, and shortened to quarter hours. SciPy's HiGHS
-solves the same stays as one linear program, and checks the cost.
+Each depot is also planned with its stays widened to whole hours, and shortened to quarter hours. SciPy's
+HiGHS solves the same stays as one linear program, and checks the cost.
 """
 
 import argparse

@@ -1,8 +1,10 @@
 """Test the solver for long stays, and the offer of quarter hours to a fleet with many periods."""
 
+import json
 from dataclasses import replace
 from fractions import Fraction
 from itertools import pairwise
+from pathlib import Path
 
 import numpy as np
 import pandas as pd
@@ -11,6 +13,7 @@ import pytest
 import vicinal
 from tests.mechanisms.convex.test_stays import START, car, solve_least_cost, state
 from vicinal._cli.entry_point import main
+from vicinal.mechanisms.convex._protocol import separable_variables
 from vicinal.mechanisms.convex._protocol.device_programs import DEVICE_BUILDERS
 from vicinal.mechanisms.convex._protocol.interior_variables import RIDGE, PrivateVariables
 from vicinal.mechanisms.convex._protocol.separable_variables import SeparableVariables, is_long_and_separable
@@ -97,6 +100,20 @@ def test_long_stays_are_planned_at_the_least_cost_and_pass_the_check(seed):
     )
     assert result.passed
     assert result.cost == pytest.approx(solve_least_cost(cars, stays, prices, 6.5), rel=1e-8)
+    assert main(["check", "run"]) == 0
+
+
+@pytest.mark.extended("a whole run with many periods, and two checks")
+def test_only_an_earlier_run_with_factorised_stays_may_differ_from_its_replay(monkeypatch, capsys):
+    agents = {0: car(0, 170_000, 0.3), 1: car(9000, 180_000, 0.4)}
+    problem = state(agents, np.random.default_rng(0).uniform(0.05, 0.5, 50), 5)
+    with monkeypatch.context() as earlier:
+        earlier.setattr(separable_variables, "_MIN_VARIABLES", 1000)
+        assert vicinal.run([(0, 1)], "clearing", **problem, lockstep=True, plot=False, out="run").passed
+    assert main(["check", "run"]) == 1
+    assert "FAIL: replay" in " ".join(capsys.readouterr().out.split())
+    (meta,) = Path("run").rglob("meta.json")
+    meta.write_text(json.dumps(json.loads(meta.read_text()) | {"format": 3}))
     assert main(["check", "run"]) == 0
 
 

@@ -47,9 +47,8 @@ def excuse_recomputation(recorded_run: RecordedRun, check: Check) -> Check:
 def report_unrepeatable(recorded_run: RecordedRun, name: str) -> Check:
     """Return the check of this name as one that needs arithmetic which this version lacks."""
     version = find_other_version(recorded_run.directory)
-    return unchecked(
-        name, f"this version cannot repeat the arithmetic of the run, which version {version} has made"
-    )
+    maker = f"version {version}" if version else "an earlier build"
+    return unchecked(name, f"this version cannot repeat the arithmetic of the run, which {maker} has made")
 
 
 def require_working_code(recorded_run: RecordedRun, error: Exception) -> None:
