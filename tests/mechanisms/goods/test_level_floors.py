@@ -14,6 +14,8 @@ from vicinal.topologies import ScenarioError
 PATH = [("a", "b"), ("b", "c")]
 FREEZER = (-18, -22, -15)
 MEAN = sum(FREEZER) / 3
+# A stored run finds a closure only while it exists, so the check needs somebody to keep them.
+KEPT_UTILITIES = []
 each_mechanism = pytest.mark.parametrize("mechanism", ["public-goods", "summary"])
 each_form = pytest.mark.parametrize("form", ["functions", "theta"])
 
@@ -30,6 +32,7 @@ def wish_for(levels, form, unit=1.0):
 
 
 def run(utilities, floor=None, mechanism="public-goods", features=1, out=False, **more):
+    KEPT_UTILITIES.append(utilities)
     environment = {"kind": "public-goods", "features": features} | ({} if floor is None else {"floor": floor})
     problem = {"utilities": dict(zip("abc", utilities, strict=True)), "environment": environment}
     return vicinal.run(PATH, mechanism, **problem, **more, lockstep=True, plot=False, out=out)
