@@ -39,16 +39,22 @@ def use_shelf(path):
         shelf["term"] = 1
 
 
-@pytest.mark.parametrize("save", [write_once, use_sqlite, use_shelf, lambda path: path.touch()])
-def test_a_file_as_the_disk_gets_one_notice(save, tmp_path, caplog):
+@pytest.mark.parametrize(
+    ("save", "is_seen_to_read"),
+    [(write_once, True), (use_sqlite, False), (use_shelf, True), (lambda path: path.touch(), False)],
+)
+def test_a_file_as_the_disk_gets_one_notice_and_a_fault_if_it_is_read(
+    save, is_seen_to_read, tmp_path, caplog
+):
     async def agent(node):
         save(tmp_path / "disk")
 
     search(PAIR, agent, seeds=range(3), **CHECKS)
-    (notice,) = list_notices(caplog)
+    notice, *faults = list_notices(caplog)
     assert notice.name == "unsimulated"
     assert "node.store" in notice
     assert __file__ in notice
+    assert [fault.name for fault in faults] == (["shared-state"] if is_seen_to_read else [])
 
 
 def test_reading_printing_logging_and_temporary_data_get_no_notice(tmp_path, caplog):

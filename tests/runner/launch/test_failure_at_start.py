@@ -16,4 +16,4 @@ async def test_the_record_misses_nothing_while_all_agents_are_joining(second, ha
     state.progress.update(a={"state": JOINING}, b={"state": second})
     recorder = AsyncMock()
     await _Launch._stop_recorder(SimpleNamespace(state=state), recorder)
-    recorder.stop.assert_awaited_once_with(agents_have_begun=have_begun)
+    recorder.stop.assert_awaited_once_with(agents_have_begun=have_begun, killed=set())
