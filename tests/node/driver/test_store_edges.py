@@ -1,5 +1,6 @@
 """Test the stores when they are full, new or cut short."""
 
+import contextlib
 from contextlib import closing
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from vicinal.broker.codec import FunctionFormat
 from vicinal.node._async.store import MAX_STORE_BYTES, Store
 from vicinal.node._driver.durability import RecoveryStorage
-from vicinal.node._driver.store import DiskStore, MemoryStore, StoredState
+from vicinal.node._driver.store import DiskStore, MemoryStore, StoredState, _decode_intact_entries
 
 WIRE = FunctionFormat(typed_arrays=True)
 
@@ -49,3 +50,10 @@ def test_a_log_that_was_cut_before_its_first_round_ended_can_be_continued(tmp_pa
         assert store.load()[1] == StoredState(2, 5)
         store.append([b"new"])
         assert store.load()[1] == StoredState(2, 5, log=[(b"new",)])
+
+
+def test_a_snapshot_has_a_version_that_releases_without_its_forms_refuse(tmp_path):
+    with contextlib.closing(DiskStore(tmp_path, "run/agent", sync=False)) as store:
+        store.reset(StoredState())
+    (entry,), _ = _decode_intact_entries((tmp_path / "snapshot").read_bytes())
+    assert entry[0] == 8
