@@ -120,7 +120,7 @@ def test_nats_allows_the_subjects_that_a_filter_matches():
 
 
 @pytest.mark.parametrize(
-    ("step", "deadline", "keepalive"), [(None, 60, 30), (1, 60, 30), (90.2, 91, 181), (1e5, 100_000, 65_535)]
+    ("step", "deadline", "keepalive"), [(None, 60, 45), (1, 60, 30), (90.2, 91, 181), (1e5, 100_000, 65_535)]
 )
 def test_limits_grow_with_large_messages_and_long_steps(step, deadline, keepalive):
     workload = Workload(3, step)

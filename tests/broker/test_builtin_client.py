@@ -394,7 +394,7 @@ async def test_a_server_of_another_protocol_is_unreachable():
 @pytest.mark.parametrize("library", ["builtin", "aiomqtt"])
 async def test_pings_keep_a_silent_connection_open(connect, monkeypatch):
     a = await connect("a")
-    monkeypatch.setattr("vicinal.broker.workload.MIN_KEEPALIVE_SECONDS", 2)
+    monkeypatch.setattr("vicinal.broker.workload.DEFAULT_KEEPALIVE_SECONDS", 2)
     b = await connect("b")
     await b.transport.subscribe([SAY_A])
     # Without pings the broker ends the connection after 3 s.

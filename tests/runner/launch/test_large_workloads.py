@@ -10,7 +10,8 @@ import vicinal
 from tests.harness.network import Network, parts_of
 from tests.runner.launch import workloads
 from vicinal import Simulation
-from vicinal.broker.workload import Workload
+from vicinal.broker._pinger import Pinger
+from vicinal.broker.workload import DEFAULT_STEP_SECONDS, Workload
 from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.runner._launch.launchers.preloading import list_modules_to_preload
 from vicinal.topologies import ScenarioError, load_scenario
@@ -135,7 +136,11 @@ def test_the_step_timeout_limits_an_async_agent_s_cpu_time():
 def test_the_keepalive_outlasts_a_step_that_begins_just_before_a_ping():
     keepalive = Workload(step_seconds=75).keepalive
     assert keepalive + 75 <= 1.5 * keepalive
-    assert Workload().keepalive == 30
+
+
+def test_the_default_keepalive_outlasts_the_default_step():
+    pinger = Pinger(Workload(), ping=pytest.fail, give_up=pytest.fail)
+    assert pinger._interval + DEFAULT_STEP_SECONDS < 1.5 * Workload().keepalive
 
 
 @pytest.mark.extended("starts real processes")

@@ -42,7 +42,7 @@ record = { every = 0 }
         ({"retain": "close"}, "allow retained messages"),
         ({"wills": "close"}, "allow last wills"),
         ({"connections": 19}, "only 19 connections, and the run needs 20"),
-        ({"keepalive": 29}, r"a keep-alive of 30 s \(Mosquitto: max_keepalive\)$"),
+        ({"keepalive": 44}, r"a keep-alive of 45 s \(Mosquitto: max_keepalive\)$"),
     ],
 )
 async def test_the_probe_names_what_is_missing(client, limits, message):
@@ -53,7 +53,7 @@ async def test_the_probe_names_what_is_missing(client, limits, message):
 
 @both_clients
 async def test_the_probe_accepts_exact_limits_and_leaves_no_retained_message(client):
-    async with LimitedBroker(connections=20, keepalive=30) as broker:
+    async with LimitedBroker(connections=20, keepalive=45) as broker:
         await external_broker.check_broker_features(
             broker.address, client, "r", connections=20, warn=pytest.fail
         )
