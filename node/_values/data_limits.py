@@ -1,6 +1,5 @@
 """Refuse a node, input or result that could not be stored, before anything copies it."""
 
-import contextlib
 import sys
 from collections.abc import Collection
 from dataclasses import dataclass, field
@@ -16,11 +15,27 @@ from vicinal.node._values.typed_json import stays_array
 # The entries of all containers and instances in one input or result. Arrays do not count. More would take
 # tens of gigabytes.
 MAX_DATA_ENTRIES = 500_000_000
+# The entries of a value whose shared parts multiply from level to level, as events with two parents do. A few
+# more levels would make it endless, so it gets only what can be copied within a second.
+MAX_MULTIPLIED_ENTRIES = 500_000
+# The same for an input, a result or a state with instances, which are slower to report than to send.
+MAX_MULTIPLIED_INSTANCE_ENTRIES = 100_000
+# Such a value has this many levels that multiply, which is more than a shared grid of shared rows has.
+_MULTIPLYING_LEVELS = 5
+# And it has this many entries for each one in memory, unlike a tree whose leaves share a table.
+_MULTIPLYING_FACTOR = 200
+# A level multiplies if it consists of repeats to this share, and is this much larger than its largest part.
+_REPEATED_SHARE = 0.9
+_LEVEL_GROWTH = 1.25
 # The levels of a result. Copying takes two frames for each, and Python allows 1,000 frames.
 MAX_DATA_DEPTH = 480
 # The levels of an input or the rules in a scenario, of which pydantic validates no more.
 MAX_INPUT_DEPTH = 256
 TOO_DEEP = "contains itself or is nested too deeply; expected flatter data"
+_TOO_OFTEN_SHARED = (
+    "has too many entries, as its shared parts hold shared parts and each is copied wherever it occurs; "
+    "expected each part once, and ids in place of the links to it"
+)
 # What a set or an instance counts for beside its parts. Its tag takes at least as many bytes in any encoding.
 _TAG_ENTRIES = 12
 _PACKED_TUPLE_LEVELS = 2
@@ -35,6 +50,10 @@ class _HugeView(Exception):
     """An array repeats a small piece of memory more often than could be stored."""
 
 
+class MultiplyingParts(ValueError):
+    """A value has too many entries for one whose shared parts multiply from level to level."""
+
+
 def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX_DATA_DEPTH) -> str | None:
     """Return the end of a sentence that says which limit a value exceeds, or None.
 
@@ -45,6 +64,8 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
         entries = _count_entries(value, door, MAX_INPUT_DEPTH if door == "input" else depth)
     except RecursionError:
         return TOO_DEEP
+    except MultiplyingParts:
+        return _TOO_OFTEN_SHARED
     except _HugeView:
         return f"has a view of more than {MAX_DATA_ENTRIES:,} entries; expected fewer, or the array's .copy()"
     if entries > MAX_DATA_ENTRIES:
@@ -56,15 +77,24 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
 
 
 def count_encoded_entries(value: object, door: Door) -> int:
-    """Return the entries that the encoder would visit, or raise ``RecursionError``. Each takes a byte."""
-    return _count_entries(value, door, sys.getrecursionlimit(), expands_lazy_values=False)
+    """Return the entries that the encoder would visit. Each takes a byte.
+
+    Raises:
+        RecursionError, MultiplyingParts: for a value that is too deep, or too often shared.
+    """
+    return _count_entries(value, door, sys.getrecursionlimit(), is_encoded=True)
 
 
 def spell_value(value: object) -> str:
     """Return the ``repr`` of a value, unless that would never end or would fail for its depth."""
-    with contextlib.suppress(RecursionError):  # `repr` itself copes with a value that contains itself
-        if count_encoded_entries(value, "result") > MAX_DATA_ENTRIES:
-            return f"<a {type(value).__name__} with too many entries>"
+    try:
+        is_endless = count_encoded_entries(value, "result") > MAX_DATA_ENTRIES
+    except MultiplyingParts:
+        is_endless = True
+    except RecursionError:  # `repr` itself copes with a value that contains itself
+        is_endless = False
+    if is_endless:
+        return f"<a {type(value).__name__} with too many entries>"
     try:
         return repr(value)
     except RecursionError:
@@ -76,11 +106,17 @@ def list_if_graph(source: Any) -> object:
     return list(source) if hasattr(type(source), "is_multigraph") else source
 
 
-def _count_entries(value: object, door: Door | None, depth: int, *, expands_lazy_values: bool = True) -> int:
+def _count_entries(value: object, door: Door | None, depth: int, *, is_encoded: bool = False) -> int:
     if type(value) in _SCALAR_TYPES:
         return 0
+    counter = _EntryCounter(door, expands_lazy_values=not is_encoded)
     with set_in_block(NOTIFY, ignore_notice):  # nothing is converted yet
-        return _EntryCounter(door, expands_lazy_values).count(value, depth)
+        entries = counter.count(value, depth)
+    is_slow = counter.has_instances and not is_encoded
+    limit = MAX_MULTIPLIED_INSTANCE_ENTRIES if is_slow else MAX_MULTIPLIED_ENTRIES
+    if entries > limit and counter.is_multiplying(value):
+        raise MultiplyingParts(f"the value {_TOO_OFTEN_SHARED}")
+    return entries
 
 
 @dataclass
@@ -95,6 +131,8 @@ class _EntryCounter:
     expands_lazy_values: bool
     _counts: dict[int, int] = field(default_factory=dict)
     _opened: list[object] = field(default_factory=list)  # it keeps the ids of temporary parts in use
+    _repeats: int = 0  # the entries of the parts that had been met before
+    _multiplying_levels: dict[int, int] = field(default_factory=dict)
 
     def count(self, value: Any, depth: int) -> int:
         if isinstance(value, range):  # it may be too long for `len`
@@ -112,14 +150,39 @@ class _EntryCounter:
         counts = self._counts
         if entries <= MAX_DATA_ENTRIES and not _are_scalars(map(type, items)):
             counts[id(value)] = _BEING_COUNTED
+            earlier_repeats = self._repeats
             for item in items:
                 if type(item) not in _SCALAR_TYPES:
                     known = counts.get(id(item))
-                    if known == _BEING_COUNTED:
+                    if known is None:
+                        entries += self.count(item, depth - levels)
+                    elif known == _BEING_COUNTED:
                         raise RecursionError
-                    entries += self.count(item, depth - levels) if known is None else known
+                    else:
+                        entries += known
+                        self._repeats += known
+            if repeats := self._repeats - earlier_repeats:
+                self._multiplying_levels[id(value)] = self._count_multiplying_levels(items, entries, repeats)
         counts[id(value)] = entries
         return entries
+
+    @property
+    def has_instances(self) -> bool:
+        return any(self._opened)
+
+    def is_multiplying(self, value: object) -> bool:
+        """Return whether the shared parts of the value that was counted multiply from level to level."""
+        if self._multiplying_levels.get(id(value), 0) < _MULTIPLYING_LEVELS:
+            return False
+        entries = self._counts[id(value)]
+        return entries > _MULTIPLYING_FACTOR * (entries - self._repeats)
+
+    def _count_multiplying_levels(self, items: Collection[Any], entries: int, repeats: int) -> int:
+        levels = max(self._multiplying_levels.get(id(item), 0) for item in items)
+        if repeats / entries < _REPEATED_SHARE:
+            return levels
+        largest = max(self._counts.get(id(item), 0) for item in items)
+        return levels + 1 if largest / entries < 1 / _LEVEL_GROWTH else levels
 
     def _open(self, value: Any) -> tuple[Collection[Any], int, int]:
         """Return the parts of a value, its own entries, and the levels that it takes."""

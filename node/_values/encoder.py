@@ -39,7 +39,7 @@ _ORDINARY_DEPTH = 24
 _SHORT_TEXT = 32  # shorter text has a header of one byte
 _MAX_TAG_BYTES = 24  # of one tag with its headers, apart from the names in it
 # Instances and sets are slow to encode, so a value with this many bytes of tags is counted before it goes on.
-_MAX_UNCOUNTED_TAG_BYTES = 1 << 20
+_TAG_BYTES_BEFORE_COUNTING = 1 << 20
 _NUMBER_TYPES = frozenset({float, int, bool})
 _are_texts = frozenset({str, bytes}).issuperset
 
@@ -250,7 +250,7 @@ class Encoder:
             return content
         self._count_tag()
         self.tag_bytes += 4 * len(name)  # a character takes up to four bytes
-        if self.tag_bytes > _MAX_UNCOUNTED_TAG_BYTES and not self._is_counted:
+        if self.tag_bytes > _TAG_BYTES_BEFORE_COUNTING and not self._is_counted:
             raise _MustCount
         if not details:
             return (OBJECT_TAG, name, content)

@@ -1,6 +1,7 @@
 """The limits on entries and depth hold inside instances and sets. A miss would exceed the time limit."""
 
 import functools
+import itertools
 from collections import deque
 from dataclasses import dataclass
 from types import SimpleNamespace
@@ -10,6 +11,7 @@ from pydantic import BaseModel
 
 import vicinal
 from vicinal.node._driver.trace_text import describe
+from vicinal.node._values.data_limits import describe_excess
 
 PAIR = [(0, 1)]
 
@@ -32,11 +34,18 @@ class Step(BaseModel):
     parents: list
 
 
-def share(join):
+def share(join, count=50):
     last = before = join(None, None)
-    for _ in range(50):
+    for _ in range(count):
         last, before = join(last, before), last
     return last
+
+
+def share_by_rounds(width, rounds):
+    parents = ()
+    for _ in range(rounds):
+        parents = [Event([*parents]) for _ in range(width)]
+    return parents
 
 
 def link_to_parent():
@@ -51,6 +60,9 @@ def chain(link, count, end=None):
 
 EXCESSES = {
     "shared dataclasses": (lambda: share(Event), "entries|size"),
+    "a few shared dataclasses": (lambda: share(Event, 23), "ids in place"),
+    "shared by rounds": (lambda: share_by_rounds(5, 7), "ids in place"),
+    "shared dicts": (lambda: share(lambda *parents: {"parents": parents}, 30), "entries|size"),
     "shared models": (lambda: share(lambda *parents: Step(parents=parents)), "entries|size"),
     "shared deques": (lambda: share(lambda *parents: deque(parents)), "entries|size"),
     "shared namespaces": (lambda: share(lambda a, b: SimpleNamespace(a=a, b=b)), "entries|size"),
@@ -101,6 +113,35 @@ def test_a_computed_answer_is_refused(kind):
     build, text = EXCESSES[kind]
     with pytest.raises(vicinal.ScenarioError, match=text):
         vicinal.run(PAIR, idle, private={0: 0, 1: 0}, expected=lambda _: build(), lockstep=True, out=False)
+
+
+def grow_tree(depth, leaf):
+    return Event(grow_tree(depth - 1, leaf), grow_tree(depth - 1, leaf)) if depth else leaf
+
+
+def list_blocks(count):
+    return [*itertools.accumulate(range(count), lambda previous, _: Event(previous))]
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        lambda: [[[Event()] * 100] * 100] * 100,
+        lambda: grow_tree(7, [*range(10_000)]),
+        lambda: [grow_tree(7, Event())] * 10_000,
+        lambda: [list_blocks(200)] * 1000,
+        lambda: share(Event, 12),
+    ],
+    ids=["grid", "leaves share a table", "shared tree", "shared chain", "small history"],
+)
+def test_ordinary_sharing_is_within_the_limits(build):
+    assert describe_excess(build(), "result") is None
+
+
+def test_events_that_name_their_parents_by_ids_travel():
+    events = {k: Event(k - 1, k - 2) for k in range(50)}
+    result = vicinal.run(PAIR, idle, private={0: events, 1: 0}, lockstep=True, out=False)
+    assert result.values[0][49].second == 47
 
 
 @dataclass
