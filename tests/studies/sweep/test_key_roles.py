@@ -89,6 +89,21 @@ def test_a_key_that_follows_from_another_is_named_beside_it():
     assert read_legend(vicinal.plot_sweep(table, x="rounds")) == ["a, step = 0.1", "b, step = 0.2"]
 
 
+def test_a_step_that_is_tuned_for_each_algorithm_and_graph_scatters_no_lines():
+    grid = {"rules.step": [0.1, 0.2, 0.3, 0.4, 0.5], "graph": ["ring", "star"], "agent": ["a", "b", "c"]}
+    table = build_table(grid).take([0, 7, 14, 21, 28, 29])
+    curves = vicinal.plot_sweep(table, x="rounds")
+    [axes] = curves.axes
+    assert read_legend(curves)[:5] == ["a", "b", "c", "ring", "star"]
+    assert sorted(read_starts(axes).values()) == table["distance"].to_pylist()
+    assert read_footnote(curves).endswith("rules.step varies with graph and agent")
+    means = vicinal.plot_sweep(table, "distance", x="graph")
+    [axes] = means.axes
+    assert list(list_lines(axes)["a"].get_ydata()) == [1, 22]
+    assert read_footnote(means) == "rules.step varies with graph and agent"
+    assert len(vicinal.plot_sweep(table, x="rounds", col="rules.step").axes) == 5
+
+
 def test_runs_that_did_not_converge_are_marked_also_without_a_headline():
     table = build_table(STUDY, ending=lambda x: "not converged" if x["graph"] == "star" else "passed")
     figure = vicinal.plot_sweep(table, x="rounds", headline=False)

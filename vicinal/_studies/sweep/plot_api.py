@@ -86,8 +86,9 @@ def plot_sweep(
     Each key that varies gets one means: a colour, a line style or a panel. By default ``agent`` gets the
     colours, or else the key with the most values. One more key gets line styles, if it has up to four values.
     The others get panels, ``graph`` first, and these share their axes. A key that follows from another, as in
-    a table of each algorithm's best step, is named beside it. A figure has up to 28 colours, and 24 panels
-    for each metric. Beyond that, it says which means it leaves out, and refuses curves.
+    a table of each algorithm's best step, is named beside it. One that follows from several, as the best step
+    for each algorithm and graph, only gets a footnote. A figure has up to 28 colours, and 24 panels for each
+    metric. Beyond that, it says which means it leaves out, and refuses curves.
 
     A curve ends in a circle for each run that has not converged, and in a cross for each that has failed.
     A mean that leaves out runs is hollow, and has a cross above the panel. Those runs are often the slowest,

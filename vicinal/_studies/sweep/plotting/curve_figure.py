@@ -114,6 +114,7 @@ def build_curve_figure(
     else:
         for [panel], (name, x) in zip(grid.blocks, subjects, strict=True):
             note_thinning(panel, [read_thinning(row, x, name) for row in rows])
+    notes += layout.notes
     if notes:
         grid.add_footnote("; ".join(notes))
     grid.finish(grid.add_legend(groups, grid.gather_keys()), grid.inches)

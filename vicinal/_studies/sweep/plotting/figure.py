@@ -89,7 +89,8 @@ def build_metric_figure(
         unit: what the title calls the rows behind each mean.
         arrangement: the user's choice of roles and axes.
     """
-    layout = arrangement.lay_out([group["parameters"] for group in summary], keys[1:], has_loose_points=True)
+    combinations = [group["parameters"] for group in summary]
+    layout = arrangement.lay_out(combinations, keys[1:], axis=keys[:1], has_loose_points=True)
     facets = layout.split(summary, lambda group: group["parameters"])
     x_axis = _ParameterAxis(keys[0] if keys else None, summary)
     by_facet = [[replace(x, members=x_axis.order(x.members)) for x in facet.series] for facet in facets]
@@ -118,8 +119,11 @@ def build_metric_figure(
     if grid.is_own and style.headline:
         title = _write_title(name, summary, metrics, interval, unit)
         grid.figure.suptitle(title.replace("$", r"\$"), fontsize="medium")
+    notes = list(layout.notes)
     if (drawn := sum(len(line.members) for lines in by_facet for line in lines)) < len(summary):
-        grid.add_footnote(f"Only the first {drawn} of {len(summary)} combinations are drawn.")
+        notes.append(f"Only the first {drawn} of {len(summary)} combinations are drawn.")
+    if notes:
+        grid.add_footnote("; ".join(notes))
 
     above = []
     for block in grid.blocks:

@@ -1,9 +1,9 @@
 """Give each key of a sweep one means in a figure: colour, line style, or the columns or rows of panels."""
 
+import itertools
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import product
 from typing import Any
 
 import numpy as np
@@ -101,11 +101,13 @@ class KeyLayout:
         rows: the sweep's rows.
         keys: the keys that tell lines apart.
         chosen, has_panels: as for ``assign_roles``.
+        axis: the key on the horizontal axis, if there is one.
         has_loose_points: whether lines may fall apart into points, so that a line style needs a marker.
         earlier: the layouts that the same figure already shows, whose looks are kept.
     Attributes:
         roles: the keys of each role.
         values: the values of each role's keys, in the order of the table.
+        notes: name the keys that vary but have no role.
     Raises:
         UserError: if the key of ``style`` has too many values.
     """
@@ -116,12 +118,16 @@ class KeyLayout:
         keys: Sequence[str],
         chosen: Mapping[str, str],
         *,
+        axis: Sequence[str] = (),
         has_panels: bool = True,
         has_loose_points: bool = False,
         earlier: Sequence[KeyLayout] = (),
     ) -> None:
         self._keys = list(dict.fromkeys([*keys, *chosen.values()]))
-        self.roles = _assign_to_table(rows, self._keys, chosen, has_panels=has_panels)
+        tuned = _find_tuned_keys(rows, [*axis, *self._keys], [*axis, *chosen.values()])
+        self.notes = [f"{key} varies with {' and '.join(others)}" for key, others in tuned.items()]
+        shown = [key for key in self._keys if key not in tuned]
+        self.roles = _assign_to_table(rows, shown, chosen, has_panels=has_panels)
         if self.roles["style"] == self.roles["hue"]:  # a lone colour brings its own line style
             self.roles["style"] = ()
         self.values = {role: _list_values(rows, self.roles[role]) for role in ROLES}
@@ -160,9 +166,9 @@ class KeyLayout:
             parameters = read_parameters(item)
             place = tuple(tuple(parameters[key] for key in self.roles[role]) for role in ROLES)
             members.setdefault(place, []).append(item)
-        lines = list(product(self.values["hue"][:MAX_COLOURS], self.values["style"]))
+        lines = list(itertools.product(self.values["hue"][:MAX_COLOURS], self.values["style"]))
         facets = []
-        for row, col in list(product(self.values["row"], self.values["col"]))[:MAX_FACETS]:
+        for row, col in list(itertools.product(self.values["row"], self.values["col"]))[:MAX_FACETS]:
             series = [
                 Series(self._join_names(hue=hue, style=style) or "all runs", self.choose_look(hue, style), x)
                 for hue, style in lines
@@ -212,6 +218,42 @@ def _assign_to_table(
         {key: counts[key] for key in keys if key in followers}, chosen, has_panels=has_panels
     )
     return {role: tuple(x for key in roles[role] for x in (key, *followers[key])) for role in ROLES}
+
+
+def _find_tuned_keys(
+    rows: Sequence[Parameters], keys: Sequence[str], kept: Sequence[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return the keys that follow only from several others together, each with those others.
+
+    An example is the best step of each algorithm on each graph. It tells no lines apart, and a role of its
+    own would scatter the lines that are to be compared. Algorithms and the keys in ``kept`` never count.
+    """
+    varying = [key for key in dict.fromkeys(keys) if len(_list_values(rows, [key])) > 1]
+    grid = _find_full_grid(rows, varying, {*kept, *_ALGORITHM_KEYS})
+    return {
+        key: grid
+        for key in varying
+        if not any(
+            len(_list_values(rows, [other, key])) == len(_list_values(rows, [other])) for other in grid
+        )
+    }
+
+
+def _find_full_grid(rows: Sequence[Parameters], keys: Sequence[str], required: set[str]) -> tuple[str, ...]:
+    """Return the most keys whose values occur in every combination, and decide the values of all others.
+
+    They include those of the keys that are ``required``, and ``graph`` if possible. If there are no such
+    keys, return all.
+    """
+    counts = {key: len(_list_values(rows, [key])) for key in keys}
+    total = len(_list_values(rows, keys))
+    ordered = sorted(keys, key=lambda key: key != GRAPH_KEY)
+    for size in reversed(range(1, len(keys) + 1)):
+        for grid in itertools.combinations(ordered, size):
+            is_full = math.prod(counts[key] for key in grid) == total == len(_list_values(rows, grid))
+            if is_full and required.intersection(keys).issubset(grid):
+                return grid
+    return tuple(keys)
 
 
 def _list_values(rows: Sequence[Parameters], keys: Sequence[str]) -> list[Values]:

@@ -56,14 +56,20 @@ class Arrangement:
     axes: Sequence[Axes] = ()
 
     def lay_out(
-        self, rows: Sequence[Parameters], keys: Sequence[str], *, has_loose_points: bool = False
+        self,
+        rows: Sequence[Parameters],
+        keys: Sequence[str],
+        *,
+        axis: Sequence[str] = (),
+        has_loose_points: bool = False,
     ) -> KeyLayout:
-        """Return the layout of these keys."""
+        """Return the layout of these keys. The options are those of ``KeyLayout``."""
         neighbours = self.axes[0].figure.axes if self.axes else []
         return KeyLayout(
             rows,
             keys,
             self.chosen,
+            axis=axis,
             has_panels=len(self.axes) != 1,
             has_loose_points=has_loose_points,
             earlier=[_LAYOUTS[axes] for axes in neighbours if axes in _LAYOUTS and axes.has_data()],
