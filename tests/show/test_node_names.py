@@ -51,6 +51,29 @@ def test_only_words_that_stand_for_an_agent_are_replaced(text, named):
     assert name_agents_in(text, {"a03": 3, "0_1": (0, 1), "7": "#7", "pump": "pump!"}) == (named or text)
 
 
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        ("agents 1, a and 2 wait in line 2", "agents Дом 1, a and Дом 2 wait in line 2"),
+        ("agents a, 1 and 2 more wait", "agents a, Дом 1 and 2 more wait"),
+        ("agents a, 2 and 1,000 more wait", "agents a, Дом 2 and 1,000 more wait"),
+        ("agents 2 hops away", "agents 2 hops away"),
+    ],
+)
+def test_a_number_is_an_id_only_in_a_list_of_agents(text, named):
+    assert name_agents_in(text, {"1": "Дом 1", "2": "Дом 2"}) == named
+
+
+def test_a_refusal_keeps_the_accents_of_names_in_lower_case():
+    with pytest.raises(ScenarioError, match=r"no path between jörg and \{strauß, zoë\};"):
+        vicinal.run([("jörg", "müller"), ("strauß", "zoë")], "consensus", lockstep=True)
+
+
+def test_a_refusal_names_agents_whose_ids_are_numbers():
+    with pytest.raises(ScenarioError, match="nothing for Дом 2, Дом 3;"):
+        run(nx.path_graph(["Дом 1", "Дом 2", "Дом 3"]), expected={"Дом 1": 0})
+
+
 @pytest.mark.parametrize("mode", [{}, {"lockstep": False, "virtual": True}])
 @pytest.mark.parametrize(("graph", "node"), [(RING, 2), (GRID, (0, 1))])
 def test_an_error_names_the_node(graph, node, mode):

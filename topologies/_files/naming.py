@@ -60,9 +60,7 @@ def assign_agent_ids(names: Iterable[str]) -> dict[str, str]:
         if name in taken and LEVEL.match(name):
             ids[name] = name
             continue
-        unaccented = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS))
-        unaccented = "".join(c for c in unaccented if not unicodedata.combining(c))
-        stem = _INVALID_ID_CHARS.sub("_", unaccented).strip("_")[:_MAX_ID_LENGTH] or f"node-{k}"
+        stem = _INVALID_ID_CHARS.sub("_", remove_accents(name)).strip("_")[:_MAX_ID_LENGTH] or f"node-{k}"
         agent_id = stem
         while agent_id in taken:
             numbers[stem] += 1
@@ -71,6 +69,12 @@ def assign_agent_ids(names: Iterable[str]) -> dict[str, str]:
         taken.add(agent_id)
         ids[name] = agent_id
     return ids
+
+
+def remove_accents(name: str) -> str:
+    """Return a name with plain Latin letters for accented ones and ligatures."""
+    decomposed = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS))
+    return "".join(c for c in decomposed if not unicodedata.combining(c))
 
 
 def replace_control_characters(text: str) -> str:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol._exceptions.user_text import UserText, list_user_texts
-from vicinal.topologies._files.naming import replace_control_characters
+from vicinal.topologies._files.naming import remove_accents, replace_control_characters
 
 if TYPE_CHECKING:
     from vicinal.interface.checks import Check
@@ -23,6 +23,12 @@ _WORD = re.compile(r"""(?<![\w./\\'"-])[\w-]++(?![/\\]|\.\w)""")
 _QUOTATION = r"""(?<!\w)b?(?:'(?:[^'\\\n]|\\.)*+'|"(?:[^"\\\n]|\\.)*+")(?!\w)"""
 # An id that could also be a word or a number of the sentence, such as the 3 of the node "#3".
 _ORDINARY_WORD = re.compile(r"[a-z]+|-?\d+")
+# A further entry of a list, but not the count in "and 3 more".
+_NEXT_ENTRY = r"(?:(?:, | and )[\w-]++(?![\d,]* more))"
+# Words that can only be agents, as in "agent 1", "agents 1 and 2" and "nothing for 1, 2".
+_CALLED_AGENTS = re.compile(
+    rf"(?<=agent )[\w-]+|(?<=agents )[\w-]+{_NEXT_ENTRY}+|(?<=nothing for )[\w-]+{_NEXT_ENTRY}*"
+)
 
 
 def name_agent(agent: str, nodes: Mapping[str, Hashable]) -> str:
@@ -56,13 +62,21 @@ def name_agents_in_event(kind: str, agent: str | None, text: str, nodes: Mapping
 
 
 def _replace_ids(text: str, nodes: Mapping[str, Hashable]) -> str:
+    agent_places = {k for match in _CALLED_AGENTS.finditer(text) for k in range(*match.span())}
+
     def rename(word: re.Match[str]) -> str:
         name = name_agent(word[0], nodes)
-        is_ambiguous = _ORDINARY_WORD.fullmatch(word[0]) and not text.endswith("agent ", 0, word.start())
+        is_ambiguous = _could_change_meaning(word[0], name) and word.start() not in agent_places
         is_named = word[0] in name and text.startswith(name, max(0, word.start() - name.find(word[0])))
         return word[0] if is_ambiguous or is_named else name
 
     return _WORD.sub(rename, text)
+
+
+def _could_change_meaning(word: str, name: str) -> bool:
+    """Return whether a name could spoil a sentence in which its id is a word. Mere accents cannot."""
+    only_adds_accents = word.isalpha() and remove_accents(name) == word
+    return bool(_ORDINARY_WORD.fullmatch(word)) and not only_adds_accents
 
 
 def name_agents_in_check(check: Check, nodes: Mapping[str, Hashable]) -> Check:
