@@ -79,6 +79,21 @@ def test_a_curve_that_does_not_fit_the_run_is_its_error(metrics, options, cause)
     assert cause in sweep(metrics, **options)["error"][0].as_py()
 
 
+def test_numbers_by_agent_are_not_taken_for_a_curve_by_round():
+    def sweep_numbered(find):
+        options = {"private": {0: 8.0, 1: 24.0}, "lockstep": True, "curves": True, "library": "pyarrow"}
+        table = vicinal.sweep([(0, 1)], halve, metrics=lambda result: {"top": find(result)}, **options)
+        return table.to_pylist()[0]
+
+    def find_largest(result, by):
+        return result.to_frame("pandas", of="record").groupby(by)["value"].max()
+
+    for find in (lambda result: find_largest(result, "agent"), lambda _: {0: 3.0, 1: 5.0}):
+        assert "the keys of top are the agents" in sweep_numbered(find)["error"]
+    for find in (lambda result: find_largest(result, "round")[:2], lambda _: {0: 3.0, 1: 5.0, 2: None}):
+        assert sweep_numbered(find)["curve.rounds.top"] == [0, 1]
+
+
 def test_a_curve_cannot_replace_that_of_a_recorded_number():
     with pytest.raises(vicinal.UserError, match="the agents record 'loss' too"):
         sweep(lambda result: {"loss": [1.0] * 5})

@@ -28,10 +28,12 @@ class OwnCurve:
 
     Attributes:
         places: the round of each, or its second with async agents, if the function has said.
+        index_name: that of a pandas Series, which may say what the places are.
     """
 
     values: Vector
     places: Vector | None
+    index_name: object
 
 
 def compute_own_metrics(
@@ -77,11 +79,12 @@ def _to_curve(name: str, value: Any) -> OwnCurve:
     expected = "a number, a truth value, None, or a list with a number for each round"
     refusal = UserError(f"metrics: {name} is {value!r:.100}; expected {expected}")
     pairs = dict(value.items()) if hasattr(value, "items") else None
+    index_name = getattr(getattr(value, "index", None), "name", None)
     try:
         values = np.asarray(value if pairs is None else list(pairs.values()))
         places = None if pairs is None else np.array(list(pairs), dtype=float)
         if values.dtype.kind not in "biufO" or values.ndim != 1 or (places is not None and places.ndim != 1):
             raise refusal
-        return OwnCurve(values.astype(float), places)
+        return OwnCurve(values.astype(float), places, index_name)
     except TypeError, ValueError:
         raise refusal from None

@@ -85,6 +85,11 @@ class SweptRecord:
         """Return a curve's rounds, or the numbers of its samples, in ascending order, and its values."""
         if curve.places is None:
             return self._find_rounds(name, curve.values.size), curve.values
+        if self._may_be_by_agent(curve.places, curve.index_name):
+            raise UserError(
+                f"metrics: the keys of {name} are the agents; return a name and a number for each agent, "
+                "or for a curve, add its other rounds with None"
+            )
         places = curve.places / (self._loaded._tick_seconds or 1.0)
         rounds = places.round()
         last = max(self._result.rounds, int(self._read_rows().round.max(initial=0)))
@@ -94,11 +99,24 @@ class SweptRecord:
         order = np.argsort(rounds)
         return rounds[order].astype(np.int64), curve.values[order]
 
-    def _find_rounds(self, name: str, count: int) -> Integers:
-        """Return the rounds of a list of this length: those of a recorded name, or all of them."""
+    def _may_be_by_agent(self, places: Vector, index_name: object) -> bool:
+        """Return whether these keys are the agents' numbers, and nothing shows that they mean rounds."""
+        if index_name in ("round", "seconds", "agent"):
+            return index_name == "agent"
+        keys = set(places.tolist())
+        if keys != set(self._result.nodes.values()):
+            return False
+        return all(keys != set(rounds.tolist()) for rounds in self._list_usual_rounds())
+
+    def _list_usual_rounds(self) -> list[Integers]:
+        """Return the rounds of the record, of each recorded name, of the run, and of an empty curve."""
         record = self._read_rows()
         recorded = [np.unique(record.round[record.name == k]) for k in range(len(record.names))]
-        candidates = [np.unique(record.round), *recorded, np.arange(self._result.rounds), np.arange(0)]
+        return [np.unique(record.round), *recorded, np.arange(self._result.rounds), np.arange(0)]
+
+    def _find_rounds(self, name: str, count: int) -> Integers:
+        """Return the rounds of a list of this length: those of a recorded name, or all of them."""
+        candidates = self._list_usual_rounds()
         fitting = {tuple(rounds.tolist()) for rounds in candidates if rounds.size == count}
         if len(fitting) != 1:
             raise UserError(
