@@ -1,7 +1,8 @@
 """Let a function of ``functools.cache`` give the same results in another process as it does in the program.
 
 The program may have changed a result, as with ``get_settings().quorum = 3``. The other process still calls
-the function, for whatever else it does, and takes the program's result only if its own differs.
+the function, for whatever else it does, and takes the program's result only if its own differs. Of a result
+that cannot be copied whole, as one with a lock, it takes the attributes and entries that can.
 """
 
 import ast
@@ -11,15 +12,18 @@ import gc
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from itertools import batched
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from vicinal.errors import UserError
+from vicinal.node._user_code.instance_dict import read_instance_dict
 from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION
 from vicinal.node._user_code.source_files import is_users_module
 
 # A plain choice. A cache with more results is a table of computations, and each process fills its own.
 MAX_CACHED_RESULTS = 1000
+_MAX_TRIED_PARTS = 200  # of a result that cannot be copied whole; a plain choice
 _SCALARS = (type(None), bool, int, float, complex, str, bytes)
 # The attribute that a function of ``stand_in_for`` has for its ``_Source``.
 _SOURCE = "__vicinal_source__"
@@ -37,12 +41,15 @@ class CachedCall(NamedTuple):
 
 
 class SentResult(NamedTuple):
-    """The program's result of a call. Without ``is_copied``, only its digest has arrived."""
+    """The program's result of a call.
+
+    Attributes:
+        parts: what has been copied of it, by the keys that lead there. The whole result has none.
+    """
 
     call: CachedCall
     digest: str
-    is_copied: bool
-    value: object = None
+    parts: dict[tuple[object, ...], object]
 
 
 def find_cached_function(value: Any) -> Any:
@@ -93,6 +100,40 @@ def digest_result(result: object) -> str:
     return digest_value(result, lambda cls: is_users_module(cls.__module__), opens_libraries=False)
 
 
+def choose_parts(result: object, can_copy: Callable[[object], bool]) -> dict[tuple[object, ...], object]:
+    """Return the largest parts of a result that can be copied, as for ``SentResult``."""
+    parts: dict[tuple[object, ...], object] = {}
+    opened: set[int] = set()
+    candidates: list[tuple[tuple[object, ...], object]] = [((), result)]
+    for path, value in candidates:  # the list grows
+        if id(value) in opened:
+            continue
+        if can_copy(value):
+            parts[path] = value
+        elif (table := _open_table(value)) and len(candidates) + len(table) <= _MAX_TRIED_PARTS:
+            opened.add(id(value))
+            candidates += [((*path, key), item) for key, item in table.items() if _is_plain(key)]
+    return parts
+
+
+def _open_table(value: Any) -> dict[Any, Any] | None:
+    """Return the entries of a dict, or the attributes of an object of the user's."""
+    if type(value) is dict:
+        return value
+    is_object = type(value) is SimpleNamespace or is_users_module(type(value).__module__)
+    return read_instance_dict(value) if is_object else None
+
+
+def _put_part(result: object, path: tuple[object, ...], part: object) -> None:
+    """Give a result one part of the program's, unless its own is equal or it has no place for that."""
+    table = _open_table(result)
+    for key in path[:-1]:
+        table = _open_table(table.get(key)) if table else None
+    key = path[-1]
+    if table is not None and (key not in table or digest_result(table[key]) != digest_result(part)):
+        table[key] = part
+
+
 def stand_in_for(cached: Any) -> object:
     """Return a function like a cached one, which ``receive_results`` can fill. Pickles refer to this."""
     source = _Source(vars(cached)[_SOURCE].original if _SOURCE in vars(cached) else cached)
@@ -118,16 +159,24 @@ class _Source:
         if (sent := self.sent.get(call)) is None:
             return self.original.__wrapped__(*arguments, **keywords)
         own = self.original(*arguments, **keywords)  # an import may have kept this very object
-        is_equal = digest_result(own) == sent.digest
-        if not (is_equal or sent.is_copied):
+        result = own if digest_result(own) == sent.digest else self._adopt(own, sent)
+        self.sent.pop(call, None)
+        return result
+
+    def _adopt(self, own: object, sent: SentResult) -> object:
+        """Return the program's result, or this process's own with the program's parts."""
+        if () in sent.parts:
+            return sent.parts[()]
+        for path, part in sent.parts.items():
+            _put_part(own, path, part)
+        if digest_result(own) != sent.digest:
             name = self.original.__qualname__
             raise UserError(
-                f"the cached result of {name} has another value in your program than in this process, and "
-                f"is too large or cannot be pickled; make your change inside {name}, or call "
+                f"the cached result of {name} has another value in your program than in this process, in "
+                f"a part that is too large or cannot be pickled; make your change inside {name}, or call "
                 f"{name}.cache_clear() before the run if each process may have a new result"
             )
-        self.sent.pop(call, None)
-        return own if is_equal else sent.value
+        return own
 
 
 def _is_plain(value: object) -> bool:

@@ -1,6 +1,7 @@
-"""Find the arrays that share their memory, as their copies would not."""
+"""Find the arrays that share their memory, and let their copies do so too."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import numpy as np
@@ -34,12 +35,39 @@ def group_overlapping(arrays: Iterable[Any]) -> list[list[Any]]:
     return [group for group in groups if len(group) > 1]
 
 
-def find_holders_of_views(values: Iterable[object], is_users: Callable[[type], bool]) -> set[int]:
-    """Return the addresses of the values that are or hold an array which shares entries with another."""
-    arrays = {id(value): list_arrays(value, is_users) for value in values}
-    groups = group_overlapping(x for held in arrays.values() for x in held)
-    sharing = {id(x) for group in filter(_share_entries, groups) for x in group}
-    return {address for address, held in arrays.items() if not sharing.isdisjoint(map(id, held))}
+class Views:
+    """The arrays in some values that share entries with another.
+
+    Attributes:
+        holders: the addresses of the values that are or hold such an array.
+        recipes: by the address of each array, how a pickle rebuilds it in one copy of its group's memory.
+        can_be_copied: False if one of them holds objects, whose addresses must not be copied as bytes.
+    """
+
+    def __init__(self, values: Iterable[object], is_users: Callable[[type], bool]) -> None:
+        arrays = {id(value): list_arrays(value, is_users) for value in values}
+        groups = list(filter(_share_entries, group_overlapping(x for held in arrays.values() for x in held)))
+        sharing = {id(x): x for group in groups for x in group}
+        self.holders = {address for address, held in arrays.items() if any(id(x) in sharing for x in held)}
+        self.can_be_copied = not any(x.dtype.hasobject for x in sharing.values())
+        self.recipes = dict(pair for group in groups if self.can_be_copied for pair in _reduce_group(group))
+
+
+def _reduce_group(group: list[Any]) -> Iterator[tuple[int, tuple[Any, ...]]]:
+    starts, ends = zip(*map(byte_bounds, group), strict=True)
+    start = min(starts)
+    interface = {"version": 3, "typestr": "|u1", "shape": (max(ends) - start,), "data": (start, False)}
+    memory = np.asarray(SimpleNamespace(__array_interface__=interface, owners=group))
+    for array in group:
+        layout = array.shape, array.dtype, memory, array.ctypes.data - start, array.strides
+        yield id(array), (cut_view, (layout, array.flags.writeable))
+
+
+def cut_view(layout: tuple[Any, ...], is_writeable: bool) -> Any:
+    """Return the array for some arguments of ``np.ndarray``. Pickles refer to this."""
+    view: Any = np.ndarray(*layout)
+    view.flags.writeable = is_writeable
+    return view
 
 
 def _share_entries(group: list[Any]) -> bool:

@@ -36,6 +36,7 @@ from cloudpickle.cloudpickle import _find_imported_submodules
 
 from vicinal.node._user_code.cached_results import (
     SentResult,
+    choose_parts,
     digest_result,
     find_cached_function,
     list_cached_settings,
@@ -233,15 +234,19 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             return []
         results = list_unused_results(cached)
         room = _MAX_CACHE_BYTES
+
+        def fits(call: object, part: object) -> bool:
+            nonlocal room
+            try:
+                room -= len(_TrialPickler(max(room, 1)).make_copy((call, part), self._input_tables).data)
+            except NotCopyable:
+                return False
+            return True
+
         for call, value in list_cached_settings(cached).items():
             if any(list_generators(value, lambda cls: is_users_module(cls.__module__))):
                 continue  # each process must make its own, or all would draw alike
-            try:
-                room -= len(_TrialPickler(max(room, 1)).make_copy((call, value), self._input_tables).data)
-            except NotCopyable:
-                results.append(SentResult(call, digest_result(value), is_copied=False))
-            else:
-                results.append(SentResult(call, digest_result(value), is_copied=True, value=value))
+            results.append(SentResult(call, digest_result(value), choose_parts(value, partial(fits, call))))
         return results
 
     def _choose_class_hints(self, cls: type) -> dict[str, object]:

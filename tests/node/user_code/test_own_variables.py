@@ -287,7 +287,7 @@ def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, 
         ("class V:\n  n = 0", "setattr(V, 'n', V.n + i)", "V.n"),
         ("X = [[k] for k in range(30_000)]", "heapq.heappush(X[5], i)", ".X"),
         ("X = [(k for k in [])]", "X.append(1); print(X)", ".X"),
-        ("X = np.zeros(9)\nY = X[:3]", "X[i] = Y[0] + 1", ".X"),
+        ("X = np.zeros(9, object)\nY = X[:3]", "X[i] = Y[0] + 1", ".X"),
         ("import threading\nX = [0]", "X[0] += 1; print(X); threading.Thread(target=int).start()", "threads"),
     ],
 )
@@ -339,7 +339,7 @@ def make_viewer(whole, part):
 @pytest.mark.parametrize(
     "cut", [lambda x: (x, x[1, 1:]), lambda x: (x, x.T[::-2]), lambda x: (x[1:], x[:, 2])]
 )
-def test_a_view_follows_its_base_in_processes_and_fails_the_run_in_one(cut):
+def test_a_view_follows_its_base_in_processes_and_in_one(cut):
     result = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))))
     assert result.passed
     for agent in range(3):
@@ -347,7 +347,7 @@ def test_a_view_follows_its_base_in_processes_and_fails_the_run_in_one(cut):
         whole += agent + 1
         assert result.values[agent] == part.tolist()
     together = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))), lockstep=True)
-    assert (together.passed, [x.name for x in together.notices]) == (False, ["shared-state"])
+    assert (together.passed, together.values) == (True, result.values)
 
 
 def test_runs_in_several_threads_keep_their_variables_apart(write_module):

@@ -2,6 +2,7 @@
 
 import os
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -95,10 +96,28 @@ def test_changed_settings_reach_processes(define):
     code.get_table("a", size=1)["size"] = 5
     code.Tariff.DAY.price = 6
     code.model.theta[0] = 7
-    code.get_guarded()
+    code.get_guarded()["quorum"] = 8
     result = vicinal.run(PAIR, code.agent, plot=False, hosts=2)
     assert result.passed
-    assert result.values[0] == result.values[1] == (3, 4, 5, 1, 6, 0.25, [9, 2, 1], 2)
+    assert result.values[0] == result.values[1] == (3, 4, 5, 1, 6, 0.25, [9, 2, 1], 8)
+
+
+def test_a_result_with_a_lock_or_a_large_array_gets_the_programs_other_parts(script):
+    main = script("""
+        import threading, time
+        class Client:
+            def __init__(self):
+                self.pool = {"lock": threading.Lock(), "size": 1}
+                self.table = np.ones(200_000)
+                self.opened = time.perf_counter()
+        @functools.cache
+        def get_client(): return Client()
+    """)
+    client = main.get_client()
+    client.pool["size"] = 3
+    copied = copy_of("get_client")()
+    assert (copied.pool["size"], copied.opened, copied.table.sum()) == (3, client.opened, 200_000)
+    assert copied.pool["lock"] is not client.pool["lock"]
 
 
 def test_a_generator_in_a_cache_is_not_copied(script):
@@ -109,9 +128,9 @@ def test_a_generator_in_a_cache_is_not_copied(script):
 
 @pytest.mark.processes
 @in_processes
-def test_a_changed_result_that_cannot_be_copied_fails_the_run_until_the_cache_is_cleared(define):
+def test_a_changed_part_that_cannot_be_copied_fails_the_run_until_the_cache_is_cleared(define):
     code = define(SETTINGS + AGENT.format("get_guarded()['quorum']"))
-    code.get_guarded()["quorum"] = 3
+    code.get_guarded()["lock"] = threading.RLock()
     with pytest.raises(vicinal.RunFailed, match=r"get_guarded has another value.*get_guarded\.cache_clear"):
         vicinal.run(PAIR, code.agent, plot=False)
     code.get_guarded.cache_clear()
@@ -186,11 +205,37 @@ def test_a_temporary_copy_of_an_enum_leaves_the_attributes_of_its_members(script
 
 
 @pytest.mark.shared_state
-def test_agents_in_one_process_cannot_change_views_inside_an_object_unnoticed(script):
+def test_agents_in_one_process_have_their_own_views_inside_an_object(script):
     main = script(SETTINGS + AGENT.format("model.step()"))
-    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False)
-    assert not result.passed
-    assert "Model.layers" in result.verdict
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False, variables={"theta": "own"})
+    assert (result.passed, result.values) == (True, {0: [2, 2, 1], 1: [2, 2, 1]})
+    assert not main.model.theta.any()
+
+
+VIEWS_BESIDE_A_COUNTER = """
+    data = np.arange({size}).astype({kind})
+    state = {{"head": data[:2], "steps": 0}}
+    def agent(config):
+        state["steps"] += 1
+        state["head"] += 5
+        yield Say()
+        return state["steps"], int(data[1])
+"""
+
+
+@pytest.mark.shared_state
+@pytest.mark.parametrize("size", [4, 10_000])
+def test_agents_in_one_process_have_their_own_container_of_a_view(script, size):
+    main = script(VIEWS_BESIDE_A_COUNTER.format(size=size, kind="float"))
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False)
+    assert (result.passed, result.values) == (True, {0: (1, 6), 1: (1, 6)})
+
+
+@pytest.mark.shared_state
+def test_a_change_to_views_that_cannot_be_copied_fails_the_run(script):
+    main = script(VIEWS_BESIDE_A_COUNTER.format(size=4, kind="object"))
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False)
+    assert (result.passed, [x.name for x in result.notices]) == (False, ["shared-state"])
 
 
 def test_agents_in_one_process_have_their_own_columns_of_a_matrix(script):
