@@ -407,3 +407,57 @@ def test_pytest_fails_a_test_that_ignores_the_result_and_could_not_see_its_agent
     failed = [line.split("::")[1].split()[0] for line in output.splitlines() if line.startswith("FAILED")]
     assert failed == ["test_blind", "test_blind_fixture", "test_blind_block"], output
     assert "2 passed" in output
+
+
+AUCTION = """
+    from vicinal.mechanisms import Allocation, DirectMechanism
+    from vicinal.node.consensus.spanning_tree import tree_sum
+
+    bids = []
+
+    class Auction(DirectMechanism[float]):
+        def protocol(self, agent, bid, routes):
+            bids.append(bid)
+            assert len(bids) == 1
+            total = (yield from tree_sum(agent, [bid])).total[0]
+            return Allocation([bid / total], payment=bid)
+
+        def utility(self, value, allocation):
+            return value * allocation[0]
+
+    class Gift(DirectMechanism[float]):
+        def protocol(self, agent, bid, routes):
+            yield from tree_sum(agent, [bid])
+            return Allocation([0.5], payment=0.0)
+
+        def utility(self, value, allocation):
+            return value * allocation[0]
+"""
+BIDS = {0: 1.0, 1: 2.0}
+
+
+@pytest.mark.parametrize("search", [vicinal.search_false_inputs, vicinal.find_equilibria])
+def test_a_search_for_lies_asks_about_a_variable_and_takes_the_answer(user_module, search):
+    options = {"private": BIDS, "runs": 2, "agents": [0]}
+    auction = user_module(AUCTION).Auction
+    with pytest.raises(vicinal.RunFailed, match=r"own copy of \S*bids.*pass variables="):
+        search(PAIR, auction, **options)
+    with pytest.raises(vicinal.UserError, match="got 'bid'"):
+        search(PAIR, auction, variables={"bid": "own"}, **options)
+    search(PAIR, auction, variables={"bids": "own"}, **options)
+
+
+@pytest.mark.parametrize("out", [None, pytest.param("kept", marks=pytest.mark.extended("stores runs"))])
+def test_a_comparison_takes_a_declaration_that_only_one_mechanism_needs(user_module, out):
+    module = user_module(AUCTION)
+
+    def compare(**options):
+        table = vicinal.compare(
+            PAIR, [module.Auction, module.Gift], private=BIDS, lockstep=True, library="pyarrow", **options
+        )
+        return table["passed"].to_pylist()
+
+    assert compare() == [False, True]
+    assert compare(variables={"bids": "own"}, out=out) == [True, True]
+    with pytest.raises(vicinal.UserError, match="got 'bid'"):
+        compare(variables={"bid": "own"})

@@ -14,6 +14,7 @@ from vicinal._base.notice import reword
 from vicinal._caller.request import limits as _limits
 from vicinal._caller.request.notices import is_ignored, log_notice
 from vicinal._caller.request.ways import list_named_parameters, refuse_unknown_keywords
+from vicinal._caller.scenario_variables import drop_unused_declarations, require_known_variables
 from vicinal._results.judge.result import Result
 from vicinal._results.judge.verdict_summary import summarise_verdict
 from vicinal._show.data_frame import arrow_to_frame, choose_frame_library
@@ -59,6 +60,7 @@ def compare(
     capacities: Any = None,
     environment: Mapping[str, Any] | None = None,
     private: Mapping[Any, Any] | None = None,
+    variables: Mapping[str, Literal["own", "shared"]] | None = None,
     overrides: Overrides = (),
     seed: int | None = None,
     lockstep: bool = False,
@@ -87,7 +89,7 @@ def compare(
         source: a scenario or a graph, as for ``run``.
         mechanisms: a name or a class, a list of names, classes or sections, or a mapping from row labels to
             them. By default all installed mechanisms, those that apply first.
-        utilities, capacities, environment, private, overrides, seed: as for ``run``.
+        utilities, capacities, environment, private, variables, overrides, seed: as for ``run``.
         lockstep: run without a network, which is faster but counts no bytes.
         gain: add a column ``gain``, the most that ``vicinal deviate --search`` finds an agent to gain with
             a false input. It is missing if no false input could be tested.
@@ -119,9 +121,10 @@ def compare(
     _refuse_runs_and_functions(source, mechanisms)
     chosen_library = choose_frame_library(library)
     problem_arguments = {"utilities": utilities, "capacities": capacities, "environment": environment}
-    problem_arguments |= {"overrides": make_reusable(overrides), "seed": seed}
+    problem_arguments |= {"overrides": make_reusable(overrides), "seed": seed, "variables": variables}
     comparison = _Comparison(make_graph_reusable(source), mechanisms, problem_arguments, private)
     comparison.require_applicable_mechanism()
+    comparison.require_known_variables()
     comparison.log_notices()
     rows = comparison.run(out, lockstep=lockstep, gain=gain, progress=progress)
     if mechanisms is None:
@@ -241,6 +244,10 @@ class _Comparison:
                 lines.append(f"  {label}: {self._problems[label]}")
         raise UserError("\n".join(lines))
 
+    def require_known_variables(self) -> None:
+        """Raise ``UserError`` if a variable is declared that the agents of no mechanism use."""
+        require_known_variables(list(self._accepted_scenarios().values()))
+
     def log_notices(self) -> None:
         """Log each notice once, with the mechanisms that it concerns."""
         accepted = self._accepted_scenarios()
@@ -265,8 +272,8 @@ class _Comparison:
             label: {"reason": reason} for label, reason in self._problems.items()
         }
         with show_finished_runs(len(accepted), progress=progress) as advance:
-            for label, loaded in accepted.items():
-                valued = loaded
+            for label, posed in accepted.items():
+                valued = loaded = drop_unused_declarations(posed)
                 if loaded.environment.allocates_without_utilities:
                     valued = self._base or self._scenarios_with_utilities()[0]
                 folder = folders.get(label)

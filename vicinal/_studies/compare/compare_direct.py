@@ -60,6 +60,7 @@ def pose_to_direct_class(
         "source": source,
         "overrides": problem_arguments["overrides"],
         "seed": problem_arguments["seed"],
+        "variables": problem_arguments["variables"],
     }
     amounts = to_builtin_types(problem_arguments["capacities"])
     if base is not None:
@@ -67,7 +68,8 @@ def pose_to_direct_class(
         amounts = stated["environment"].get("capacities", amounts)  # type: ignore[attr-defined]
         inputs = inputs or {"private": _list_entries(base)}
         if is_scenario(source):
-            kept = {key: stated[key] for key in ("name", "seed", "faults", "recovery") if key in stated}
+            keys = ("name", "seed", "faults", "recovery", "variables")
+            kept = {key: stated[key] for key in keys if key in stated}
             arguments = {"source": kept | {"topology": base.explicit_sections()["topology"]}}
     if amounts is not None:
         listed = list(amounts.values()) if isinstance(amounts, dict) else amounts

@@ -4,8 +4,10 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from vicinal._caller.request.keywords import GameKeywords
 from vicinal._caller.request.notices import log_notice, skip_ignored
 from vicinal._caller.request.ways import list_named_parameters, refuse_unknown_keywords
+from vicinal._caller.scenario_variables import require_known_variables
 from vicinal.errors import UserError
 from vicinal.interface import plugins
 from vicinal.interface.errors import format_for_error
@@ -14,8 +16,6 @@ from vicinal.topologies import LoadedScenario, ScenarioError
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._python_api.sources import make_graph_reusable
 from vicinal.topologies._sections.overrides import make_reusable
-
-_PROBLEM_KEYWORDS = ("utilities", "capacities", "environment", "private", "rules", "overrides", "seed")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def read_game_arguments(
     The problem's notices are logged.
     """
     call = search.__name__
-    known = [*list_named_parameters(search), *_PROBLEM_KEYWORDS]
+    known = [*list_named_parameters(search), *GameKeywords.__optional_keys__]
     refuse_unknown_keywords(call, problem, known)
     _require_mechanism_or_agents(call, second)
     source = make_graph_reusable(source)
@@ -58,6 +58,7 @@ def read_game_arguments(
                 raise TypeError(f"{call}() got multiple values for argument 'agents'")
             agents = second
         loaded = _load(source, problem)
+    require_known_variables([loaded])
     if loaded is not source:  # whose notices the caller has seen
         for notice in loaded.notes:
             skip_ignored(loaded, log_notice)(notice)

@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal._base.notice import case_of
 from vicinal._base.spelling import format_count
-from vicinal._caller.request.notices import is_ignored
 from vicinal._caller.scenario_variables import separate_variables
 from vicinal._caller.threads.blocking import run_blocking
 from vicinal._results.judge.result_defaults import fill_report_defaults, require_outcome_fields
@@ -131,12 +129,7 @@ class ExperimentSetup:
 
     def separate_variables(self) -> AbstractContextManager[None]:
         """Give each agent of one run its own variables. Raise ``RunFailed`` if they share state anyway."""
-
-        def refuse_fault(notice: str) -> None:
-            if case_of(notice) == "fault" and not is_ignored(self.loaded, notice):
-                raise RunFailed(notice)
-
-        return separate_variables(self.loaded, refuse_fault)
+        return separate_variables(self.loaded, None)
 
     def parts(self, bound: int | None) -> dict[str, AgentConfig]:
         """Return each agent's configuration for a trial of at most ``bound`` rounds."""
