@@ -72,7 +72,27 @@ def _build_index(content: tuple[Any, ...]) -> Any:
 
 def _read_multi_index(index: Any) -> tuple[Any, ...]:
     """Return the levels and the codes. The order of a level decides that of ``unstack``."""
-    return [*index.levels], [*map(np.asarray, index.codes)]
+    trimmed = [*map(_trim_level, index.levels, map(np.asarray, index.codes))]
+    return [level for level, _ in trimmed], [codes for _, codes in trimmed]
+
+
+def _trim_level(level: Any, codes: Any) -> tuple[Any, Any]:
+    """Return a level in its order, without the labels that a slice has left out, and the codes for it.
+
+    If a level has an unused label, ``unstack`` follows the order of the rows instead. One such label
+    therefore stays where the two orders differ.
+    """
+    import pandas as pd
+
+    used = pd.unique(codes[codes >= 0])  # in the order of the rows; -1 is a gap
+    if len(used) == len(level) or isinstance(level, pd.RangeIndex):  # a range has only positions
+        return level, codes
+    is_kept = np.zeros(len(level), bool)
+    is_kept[used] = True
+    if (np.diff(used) < 0).any():
+        is_kept[is_kept.argmin()] = True
+    new_codes = np.append(is_kept.cumsum() - 1, -1)
+    return level[is_kept], new_codes[codes].astype(codes.dtype)
 
 
 def _build_multi_index(content: tuple[Any, ...]) -> Any:

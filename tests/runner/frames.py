@@ -104,5 +104,7 @@ def assert_same_table(copy, table):
     assert copy.attrs == table.attrs
     for copied, labels in zip(copy.axes, table.axes, strict=True):
         assert getattr(copied, "freq", None) == getattr(labels, "freq", None)
-        for pair in zip(getattr(copied, "levels", ()), getattr(labels, "levels", ()), strict=True):
-            pd.testing.assert_index_equal(*pair, exact=True)
+        if isinstance(labels, pd.MultiIndex):  # these are the levels that `unstack` goes by
+            levels = (index.remove_unused_levels().levels for index in (copied, labels))
+            for pair in zip(*levels, strict=True):
+                pd.testing.assert_index_equal(*pair, exact=True)

@@ -1,5 +1,6 @@
 """A value of pandas arrives equal, or its sender refuses it."""
 
+import itertools
 from datetime import datetime, timedelta, tzinfo
 from math import nan
 from pathlib import Path
@@ -48,6 +49,22 @@ def test_frames_come_back_through_every_door(seed, tmp_path):
 def test_frames_come_back_from_other_processes(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     check_every_door(list_frames(), tmp_path / "run", in_processes=True)
+
+
+def test_a_slice_does_not_reveal_the_labels_of_the_other_rows():
+    load = pd.Series(range(6), pd.MultiIndex.from_product([["ann", "bob", "cat"], [1, 2]]))
+    copy = decode(encode(load.loc[["bob"]]))
+    assert [level.tolist() for level in copy.index.levels] == [["bob"], [1, 2]]
+
+
+@pytest.mark.parametrize("rows", [[1, 3, 4], [8, 2, 5], [7, 0], [0, 9], [9], []])
+def test_a_slice_unstacks_and_is_sorted_as_the_original(rows):
+    labels = [*itertools.product("abc", [1, 2, 3]), ("d", None)]
+    load = pd.Series(range(10), pd.MultiIndex.from_tuples(labels)).iloc[rows]
+    copy = decode(encode(load))
+    pd.testing.assert_series_equal(copy, load)
+    pd.testing.assert_frame_equal(copy.unstack(), load.unstack())
+    assert copy.index._lexsort_depth == load.index._lexsort_depth
 
 
 def test_the_levels_of_version_0_22_are_still_read():
