@@ -5,6 +5,7 @@ import io
 import json
 import math
 import re
+import sys
 
 import pytest
 from rich.console import Console
@@ -13,6 +14,7 @@ import vicinal
 from vicinal import run
 from vicinal._show.result_table import print_result
 from vicinal.mechanisms.network._evaluation import iteration_metrics, optimum
+from vicinal.topologies import load_scenario
 
 
 def played(tmp_path, name, *overrides, **options):
@@ -106,6 +108,23 @@ def test_a_run_solves_its_welfare_program_once_and_another_problem_anew(tmp_path
     solved.clear()
     assert played(tmp_path, "network-corn-5", virtual=True).passed
     assert len(solved) == 1
+
+
+def test_each_run_of_a_loaded_scenario_is_judged_by_its_present_utilities(tmp_path):
+    (tmp_path / "scaled_tastes.py").write_text(
+        "from math import log\nSCALE = 1\ndef utility(x, power):\n    return SCALE**power * log(1 + x)\n"
+    )
+    (tmp_path / "link.toml").write_text(
+        'topology.links = "complete"\nmechanism.name = "unicast"\n'
+        'environment = { kind = "network", links.x = { capacity = 4, agents = ["a", "b"] } }\n'
+        '[utilities]\nfunction = "scaled_tastes:utility"\nagents = { a.power = 1, b.power = 0 }\n'
+    )
+    loaded = load_scenario(tmp_path / "link.toml")
+    for scale, share in ((1, 2), (2, 3)):
+        sys.modules["scaled_tastes"].SCALE = scale
+        result = run(loaded, lockstep=True, plot=False)
+        assert result.optimal_allocation["a"] == pytest.approx([share])
+        assert result.passed
 
 
 def test_truncated_run_fails_its_guarantee(tmp_path):

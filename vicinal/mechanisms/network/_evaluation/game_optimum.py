@@ -1,4 +1,4 @@
-"""Solve a scenario's welfare program once, although the check before its run and the judge both need it."""
+"""Solve a run's welfare program once, although the check before the run and the judge both need it."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
@@ -24,10 +24,19 @@ class _Solved(NamedTuple):
 _last_solved: WeakKeyDictionary[nx.DiGraph, _Solved] = WeakKeyDictionary()
 
 
+def solve_game_optimum(game: Game, contracts: Mapping[str, NetworkContract]) -> NetworkOptimum:
+    """Solve for the ``contracts`` that ``build_game_contracts`` gave for a game, and keep the result.
+
+    Each run begins with this, because a user's utility may give other values than in the scenario's last run.
+    """
+    optimum = solve_optimum(contracts)
+    _last_solved[game.graph] = _Solved(game.private, game.rules, frozenset(contracts), optimum)
+    return optimum
+
+
 def find_game_optimum(game: Game, contracts: Mapping[str, NetworkContract]) -> NetworkOptimum:
-    """Return the optimum of the ``contracts`` that ``build_game_contracts`` gave for a game's agents."""
-    agents = frozenset(contracts)
+    """Return what ``solve_game_optimum`` has kept for this game and these agents, or else call it."""
     last = _last_solved.get(game.graph)
-    if last is None or last.private is not game.private or (last.rules, last.agents) != (game.rules, agents):
-        last = _last_solved[game.graph] = _Solved(game.private, game.rules, agents, solve_optimum(contracts))
-    return last.optimum
+    if last and last.private is game.private and last.rules == game.rules and last.agents == set(contracts):
+        return last.optimum
+    return solve_game_optimum(game, contracts)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, cast
 
 from vicinal.interface.errors import Problem
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
-from vicinal.mechanisms.network._evaluation.game_optimum import find_game_optimum
+from vicinal.mechanisms.network._evaluation.game_optimum import solve_game_optimum
 from vicinal.mechanisms.network._evaluation.optimum import WelfareProgramNotSolved
 from vicinal.mechanisms.network._evaluation.outcome_measures import allocation_error_scale
 from vicinal.mechanisms.network._evaluation.provable_accuracy import (
@@ -39,7 +39,7 @@ def find_precheck_problem(game: Game) -> Problem | None:
     """
     contracts = build_game_contracts(game)
     try:
-        optimum = find_game_optimum(game, contracts)
+        optimum = solve_game_optimum(game, contracts)
     except WelfareProgramNotSolved as error:
         return Problem(
             "environment", str(error), "a problem whose optimum can be computed, so that runs can be verified"
