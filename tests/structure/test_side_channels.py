@@ -33,7 +33,6 @@ MAY_READ_WORDS = {
     "vicinal/_show/figures/glyphs.py": "it is the name of a font",
     "vicinal/mechanisms/testing/report.py": "it is the name of a check",
     "vicinal/_show/result_table.py": "it is the heading of a column",
-    "topologies/_graphs/agent_names.py": "it edits the sentence",
 }
 _PROSE = re.compile(r"[a-z]{2}:? | [a-z(]{2}")
 
