@@ -28,6 +28,7 @@ _NEXT_ENTRY = r"(?:(?:, | and )[\w-]++(?![\d,]* more))"
 # Words that can only be agents, as in "agent 1", "agents 1 and 2" and "nothing for 1, 2".
 _CALLED_AGENTS = re.compile(
     rf"(?<=agent )[\w-]+|(?<=agents )[\w-]+{_NEXT_ENTRY}+|(?<=nothing for )[\w-]+{_NEXT_ENTRY}*"
+    rf"|(?<=neighbour )[\w-]+|(?<=out of time while waiting for )[\w-]+{_NEXT_ENTRY}*"
 )
 
 

@@ -1,15 +1,20 @@
 """Test the web page that shows a member's ledger of decisions, while that ledger is being written."""
 
+import json
+import sqlite3
 import time
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 
 from tests.standing.service.test_ledger import CONFIG, DAY
+from tests.standing.service.test_settle import CONFIG as GARAGE
 from tests.standing.service.test_settle import delete_debts, write_ledgers
 from vicinal import Decision
 from vicinal._cli.entry_point import main
+from vicinal._standing.files.network import load_network
 from vicinal._standing.member.ledger import Ledger
 from vicinal._standing.service.comparison import LedgerComparison, MemberBill
 from vicinal._standing.service.comparison_text import describe_total
@@ -69,6 +74,60 @@ def test_the_browser_reports_deleted_rows(tmp_path, served, eyes):
     eyes.until("document.querySelector('#comparison h2').textContent.includes('conflicts: 2')")
     assert "a owes 3.5 (includes 4 from 2 rebuilt rows)" in eyes.page.inner_text("#comparison")
     assert eyes.complaints == []
+
+
+def read_format(path):
+    with closing(sqlite3.connect(path)) as database:
+        return database.execute("PRAGMA user_version").fetchone()[0]
+
+
+def test_a_ledger_without_names_gets_them_and_format_2_when_it_is_continued(tmp_path):
+    write_ledgers(tmp_path)
+    path = tmp_path / "a" / "ledger.sqlite"
+    before = LedgerView(tmp_path).read("a", 9, None, "")
+    assert (before["member"], read_format(path)) == ("a", 1)
+    with Ledger.open(path, replace(GARAGE, names={"a": "А!", "c": "Ц!"}), "a") as ledger:
+        ledger.write(None, {"revision": 1})
+    delete_debts(tmp_path / "c")
+    after = LedgerView(tmp_path).read("a", 9, None, "")
+    assert (after["member"], after["folder_names"], read_format(path)) == ("А!", ["А!", "b", "Ц!"], 2)
+    assert after["decisions"] == before["decisions"]
+    assert after["comparison"]["bills"][0] == "А! owes 3.5"
+    [conflict] = after["comparison"]["conflicts"]
+    assert conflict == f"decision {after['oldest'] + 3}: А!, b confirmed it, but it is missing at Ц!"
+
+
+def test_notes_and_partners_have_names_also_for_ids_that_are_numbers(ledger):
+    ledger.remember_terms(replace(CONFIG, names={"1": "Дом 1", "2": "Дом 2"}))
+    ledger.remember_terms(CONFIG)  # both have left
+    reasons = ["out of time while waiting for 1, 2", "neighbour 2 reports that the vote failed", "took 2 s"]
+    for number, reason in enumerate(reasons):
+        ledger.write(decide(number, "fallback", reason=reason))
+    for number, entries in [(3, ["1", "alone"]), (4, ["1", "2"])]:
+        result = {"allocation": [1, 0], "allocation_names": entries}
+        ledger.write(decide(number, limit=(), payment=None, result=result))
+    shown = LedgerView(ledger.path.parent).read(None, 5, None, "")["decisions"]
+    assert [each["reason"] for each in shown[:3]] == [
+        "out of time while waiting for Дом 1, Дом 2",
+        "neighbour Дом 2 reports that the vote failed",
+        "took 2 s",
+    ]
+    assert [list(each["outcome"]) for each in shown[3:]] == [["Дом 1", "alone"], ["1", "2"]]
+
+
+@pytest.mark.extended("creates certificates")
+def test_the_operator_s_file_keeps_the_names_and_they_change_no_digest(tmp_path):
+    draft, folder = tmp_path / "net.json", tmp_path / "operator"
+    network = {"environment": {"capacities": [10.0]}, "mechanism": {"name": "summary"}}
+    network |= {"decisions": {"interval": 60}, "broker": {"url": "mqtts://127.0.0.1:8883"}}
+    draft.write_text(json.dumps(network | {"topology": {"edges": [["muller", "1"], ["1", "2"]]}}))
+    digest = load_network(draft).config.full_digest()
+    (tmp_path / "street.csv").write_text("source,target\nmüller,Дом 1\nДом 1,Дом 2\n", "utf-8")
+    draft.write_text(json.dumps(network | {"topology": {"file": "street.csv"}}))
+    assert load_network(draft).config.full_digest() == digest
+    assert main(["network", "init", str(draft), "--out", str(folder)]) == 0
+    assert main(["network", "remove", str(folder), "2"]) == 0
+    assert load_network(folder / "network.toml").config.names == {"muller": "müller", "1": "Дом 1"}
 
 
 def test_a_file_that_is_no_ledger_is_refused_before_the_port_is_opened(tmp_path, capsys):

@@ -1,6 +1,7 @@
 """Test in Chromium that each kind of page calls the agents by the user's names, and never by their ids."""
 
 import asyncio
+import json
 import math
 import re
 from pathlib import Path
@@ -9,6 +10,8 @@ import networkx as nx
 import pytest
 
 import vicinal
+from tests.standing.service.test_settle import delete_debts
+from vicinal._cli.entry_point import main
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
 
@@ -158,6 +161,31 @@ def test_the_list_of_runs_shows_no_id(eyes, served):
     eyes.open(served("runs", "--list"))
     eyes.page.wait_for_selector("#runs tbody tr")
     assert IDS.findall("\n".join(eyes.page.evaluate("noteTexts()"))) == []
+
+
+def test_the_page_of_ledgers_shows_no_id(eyes, served):
+    ids = ["Muller", "node-2", "node-3", "Wohnung_Erdgeschoss_links", "Wohnung_Erdgeschoss_rechts"]
+    network = {
+        "environment": {"capacities": [10.0]},
+        "mechanism": {"name": "summary"},
+        "topology": {"nodes": NAMES, "edges": list(GRAPH.edges)},
+        "fallback": dict.fromkeys(ids, 2),
+        "decisions": {"interval": 3600},
+    }
+    Path("net.json").write_text(json.dumps(network))
+    rows = [f"0:00,{member},-0.5,{3 + k}" for k, member in enumerate(ids)]
+    Path("day.csv").write_text("\n".join(["time,agent,theta,sigma", *rows]))
+    times = ["--set=inputs.date=2027-01-05", "--set=inputs.timezone=UTC", "--set=inputs.until=2:00"]
+    assert main(["run", "net.json", "--inputs", "day.csv", "--virtual", "--out", "study", *times]) == 0
+    delete_debts(Path("study", ids[-1]))
+    page = eyes.page
+    page.add_init_script(NOTE_TEXTS)
+    eyes.open(served("study"))
+    assert f"it is missing at {NAMES[-1]}" in page.inner_text("#comparison")
+    for name in NAMES:
+        page.select_option("#member", label=name)
+        page.wait_for_selector(f"#title:has-text('{name} in')")
+        assert_shows_only_names(eyes)
 
 
 def test_the_key_of_a_chart_has_each_whole_name_on_a_phone(eyes):

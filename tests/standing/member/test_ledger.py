@@ -102,7 +102,7 @@ def test_ledger_belongs_to_one_member_of_one_network(ledger, path, changes, memb
 
 @pytest.mark.parametrize(
     ("pragma", "message"),
-    [("user_version = 2", "format 2.*upgrade"), ("application_id = 0", "not a vicinal")],
+    [("user_version = 3", "format 3.*upgrade"), ("application_id = 0", "not a vicinal")],
 )
 def test_unknown_format_is_refused_and_left_unchanged(ledger, path, pragma, message):
     ledger.close()

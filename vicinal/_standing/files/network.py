@@ -40,11 +40,12 @@ from vicinal.interface.errors import (
 from vicinal.interface.section import Section
 from vicinal.node._user_code.imports import import_object
 from vicinal.topologies import scenario
+from vicinal.topologies._graphs.agent_names import name_agent
 from vicinal.topologies._loading.first_defaults import refuse_first_defaults
 from vicinal.topologies._loading.stored_scenarios import replace_weighted_summary, upgrade_stored_client
 from vicinal.topologies._loading.user_classes import name_mechanism_after_function
 from vicinal.topologies._sections.overrides import apply_overrides
-from vicinal.topologies.model import Scenario, fill_default_plugins
+from vicinal.topologies.model import ExplicitTopology, Scenario, fill_default_plugins
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -270,10 +271,19 @@ def parse_network(
             keys=keys,
             turns=turns,
             revision=revision,
+            names=_name_members(adapter.network),
         )
     except ValueError as error:
         raise ScenarioError(f"{path}: {error}") from None
     return NetworkFile(path, apply_series(config, series), revision, adapter, awaits_keys=key_table == {})
+
+
+def _name_members(network: PublicNetwork) -> dict[str, str]:
+    """Return the name that the listed graph or the graph's file gives a member, where its id differs."""
+    topology = network.spec.topology
+    nodes = topology.labels if isinstance(topology, ExplicitTopology) else network.built.nodes
+    names = {member: name_agent(member, nodes) for member in network.graph}
+    return {member: name for member, name in names.items() if name != member}
 
 
 def _refuse_agent_functions(tables: Mapping[str, object], folder: Path) -> None:

@@ -45,6 +45,7 @@ class NetworkConfig:
         turns: the turn of each member that holds the sum of its group's fallback shares in rotation.
         revision: the number of edits that the operator has made to the file.
         declared_series: the ``series`` that the operator's commands have given the file, if any.
+        names: the graph's name of each member whose id differs from it. Names are only shown, never sent.
     Raises:
         ValueError: naming the key of the network file that is invalid.
     """
@@ -64,6 +65,7 @@ class NetworkConfig:
     turns: Mapping[str, Turn] = field(default_factory=dict)
     revision: int = 0
     declared_series: int | None = None
+    names: Mapping[str, str] = field(default_factory=dict)
     _holdings_hash: int = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

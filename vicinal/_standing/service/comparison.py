@@ -7,8 +7,9 @@ one of them lacks can be rebuilt from the others' rows, and the decision's roste
 import math
 import statistics
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
+from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from vicinal._standing.member.decision import EXCESS_REASON
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
 # The relative error allowed when a sum is recomputed in a different order.
 _SUM_TOLERANCE = 1e-9
+_NO_NAMES: Mapping[str, str] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,20 +45,21 @@ class RebuiltRows:
     confirmed_by: tuple[str, ...]
     payment: float
 
-    def describe(self) -> str:
+    def describe(self, names: Mapping[str, str] = _NO_NAMES) -> str:
         """Name the decision and its fault."""
-        return f"decision {self.id}: {self.describe_fault()}"
+        return f"decision {self.id}: {self.describe_fault(names)}"
 
-    def describe_fault(self) -> str:
+    def describe_fault(self, names: Mapping[str, str] = _NO_NAMES) -> str:
         """Say who confirmed the decision, and who lacks or denies it."""
-        silent = ", ".join(member for member in self.members if member not in self.denied_by)
+        silent = _list_members((member for member in self.members if member not in self.denied_by), names)
         unknown = 0 if self.members else self.count - len(self.denied_by)
         faults = (
-            self.denied_by and f"{', '.join(self.denied_by)} rejected it",
+            self.denied_by and f"{_list_members(self.denied_by, names)} rejected it",
             silent and f"it is missing at {silent}",
             unknown > 0 and f"it is missing at {unknown} of its participants, whom the records do not name",
         )
-        return f"{', '.join(self.confirmed_by)} confirmed it, but {' and '.join(str(x) for x in faults if x)}"
+        confirming = _list_members(self.confirmed_by, names)
+        return f"{confirming} confirmed it, but {' and '.join(str(x) for x in faults if x)}"
 
 
 @dataclass(slots=True)
@@ -85,6 +88,7 @@ class LedgerComparison:
         known: the members that the network files listed; empty if that is unknown.
         step: the rounding unit of shares, or None if it is unknown.
         needs_everyone: whether it is a fault that a participant is not among ``given``.
+        names: what descriptions call a member, by id; by default its id.
         shared: the number of confirmed decisions that appear in more than one ledger.
         complete: the number of confirmed decisions for which every participant's row is present.
         unchecked: the number of those with a participant that is not among ``given``, unless that is a fault.
@@ -101,6 +105,7 @@ class LedgerComparison:
     known: frozenset[str] = frozenset()
     step: float | None = None
     needs_everyone: bool = False
+    names: Mapping[str, str] = field(default_factory=dict)
     shared: int = 0
     complete: int = 0
     unchecked: int = 0
@@ -202,7 +207,7 @@ class LedgerComparison:
                 self.bills[member].confirmed_by_others += entry.payment or 0.0
         # Without pooled resources, as in an auction, the payments go to somebody outside the network.
         self.imbalance += agreed.imbalance if agreed.limit else _counted_payments(agreed)
-        yield from _find_disagreements(voters, agreed)
+        yield from _find_disagreements(voters, agreed, self.names)
         if len(billed) < agreed.members:
             self._rebuild(billed, voters, entries, agreed)
             return
@@ -215,9 +220,9 @@ class LedgerComparison:
     def _check_sums(self, billed: Mapping[str, Decision], agreed: Decision) -> Iterator[str]:
         """Yield the contradictions in a decision of which every row is present."""
         if len(billed) > agreed.members or agreed.roster not in (None, sum(map(hash_name, billed))):
-            yield f"{', '.join(billed)} recorded it, but its roster has other members"
+            yield f"{_list_members(billed, self.names)} recorded it, but its roster has other members"
         elif len(billed) == 1:
-            yield f"{', '.join(billed)} confirmed it alone, but a decision needs two members"
+            yield f"{_list_members(billed, self.names)} confirmed it alone, but a decision needs two members"
         payments = [entry.payment or 0.0 for entry in billed.values()]
         paid, noise = math.fsum(payments), _SUM_TOLERANCE * math.fsum(map(abs, payments))
         counted = (agreed.verdict or {}).get("payments")
@@ -274,11 +279,15 @@ class LedgerComparison:
 
     def _add_rebuilt(self, rows: RebuiltRows) -> None:
         self.rebuilt.append(rows)
-        self.conflicts.append(rows.describe())
+        self.conflicts.append(rows.describe(self.names))
         if len(rows.members) == 1:
             bill = self.bills[rows.members[0]]
             bill.due += rows.payment
             bill.rebuilt += rows.payment
+
+
+def _list_members(members: Iterable[str], names: Mapping[str, str]) -> str:
+    return ", ".join(names.get(member, member) for member in members)
 
 
 def _find_denials(entries: Mapping[str, Decision], lacking: frozenset[str]) -> tuple[str, ...]:
@@ -323,12 +332,14 @@ def _majority_entry(billed: Mapping[str, Decision]) -> Decision:
     return majority if roster == majority.roster else replace(majority, roster=roster)
 
 
-def _find_disagreements(voters: Mapping[str, Decision], agreed: Decision) -> Iterator[str]:
+def _find_disagreements(
+    voters: Mapping[str, Decision], agreed: Decision, names: Mapping[str, str]
+) -> Iterator[str]:
     verdicts = [entry.verdict for entry in voters.values() if entry.verdict]
     if any(verdict != verdicts[0] for verdict in verdicts):
-        yield f"the verdicts of {', '.join(voters)} differ"
+        yield f"the verdicts of {_list_members(voters, names)} differ"
     for member, entry in voters.items():
         if entry.members != agreed.members or entry.roster not in (None, agreed.roster):
-            yield f"{member} recorded other participants than the rest"
+            yield f"{names.get(member, member)} recorded other participants than the rest"
         elif entry.status == "fallback" and len(voters) > agreed.members:
-            yield f"it is confirmed, but {member} rejected it"
+            yield f"it is confirmed, but {names.get(member, member)} rejected it"

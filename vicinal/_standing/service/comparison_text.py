@@ -29,12 +29,16 @@ def format_debt(amount: float, *, plural: bool = False) -> str:
 def describe_bills(comparison: LedgerComparison) -> list[str]:
     """Return a line for each member's bill and each joint amount, and one for their sum."""
     rebuilt = Counter(rows.members for rows in comparison.rebuilt)
+    names = comparison.names
     lines = [
-        _describe_bill(member, bill, rebuilt[member,], has_records=member in comparison.given)
+        _describe_bill(
+            names.get(member, member), bill, rebuilt[member,], has_records=member in comparison.given
+        )
         for member, bill in comparison.bills.items()
     ]
     lines += [
-        f"{' and '.join(group) or 'Unknown members'} together {format_debt(amount, plural=True)} more, "
+        f"{' and '.join(names.get(member, member) for member in group) or 'Unknown members'} "
+        f"together {format_debt(amount, plural=True)} more, "
         f"from {format_count(rebuilt[group], 'decision')} with missing or denied rows"
         for group, amount in comparison.joint_amounts.items()
     ]

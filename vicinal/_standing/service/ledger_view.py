@@ -3,9 +3,11 @@ decisions. This module only reads files, so it cannot disturb a running agent.
 """
 
 import copy
+import re
 import threading
 import time
 from collections import deque
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +19,7 @@ from vicinal._standing.service.outcomes import extract_outcome
 from vicinal._standing.service.state_folder import file_version
 from vicinal._standing.service.statement import LedgerStatement, LedgerTotals, find_ledgers, open_ledgers
 from vicinal.errors import UserError
+from vicinal.topologies._graphs.agent_names import name_agent, name_agents_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -27,7 +30,9 @@ if TYPE_CHECKING:
 MAX_INTERVALS = 10_000
 # The number of conflicts that the page lists.
 _LISTED_CONFLICTS = 10
-_FIELDS = ("number", "start", "status", "reason", "share", "limit", "fallback", "price", "payment", "members")
+_FIELDS = ("number", "start", "status", "share", "limit", "fallback", "price", "payment", "members")
+# A conflict begins with the id of a decision. The part after its number holds the id of a member.
+_DECISION_ID = re.compile(r"^(decision \d+)\S*:")
 
 
 @dataclass
@@ -88,7 +93,8 @@ class _CachedComparison:
     def _compare(self, files: list[Path], since: float) -> dict[str, object]:
         try:
             with open_ledgers(files) as ledgers:
-                statement = LedgerStatement(ledgers, since)
+                names = {member: name for ledger in ledgers for member, name in ledger.names.items()}
+                statement = LedgerStatement(ledgers, since, names=names)
                 deque(statement.read(), maxlen=0)
                 oldest = filter(None, (next(ledger.decisions(), None) for ledger in ledgers))
                 has_older = any(decision.start < since for decision in oldest)
@@ -99,7 +105,9 @@ class _CachedComparison:
             "since": since if has_older else None,
             "bills": describe_bills(comparison) if statement.resources or comparison.imbalance else [],
             "conflict_count": len(comparison.conflicts),
-            "conflicts": comparison.conflicts[:_LISTED_CONFLICTS],
+            "conflicts": [
+                _DECISION_ID.sub(r"\1:", text) for text in comparison.conflicts[:_LISTED_CONFLICTS]
+            ],
         }
 
 
@@ -136,6 +144,7 @@ class LedgerView:
         try:
             with self._lock, Ledger.read(file) as ledger:
                 summary = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
+                summary["folder_names"] = [name_agent(folder, ledger.names) for folder in files]
                 if len(files) > 1:
                     newest = max((decision["number"] for decision in summary["latest"]), default=0)
                     since = (newest - MAX_INTERVALS + 1) * ledger.interval
@@ -148,7 +157,8 @@ class LedgerView:
                     return None
                 last = summary["last"]
                 decisions = [
-                    _describe_decision(decision) for decision in ledger.decisions(last - intervals + 1, last)
+                    _describe_decision(decision, ledger.names)
+                    for decision in ledger.decisions(last - intervals + 1, last)
                 ]
         except LedgerError as error:
             raise UserError(str(error)) from None
@@ -173,21 +183,22 @@ class LedgerView:
             self._totals[file] = identity, _RunningTotals()
         return {
             "network": ledger.network,
-            "member": ledger.member,
+            "member": name_agent(ledger.member, ledger.names),
             "interval": ledger.interval,
             "resources": ledger.resources,
             "simulated": simulated,
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
             "last": newest if until is None else min(until, newest),
-            "latest": [_describe_decision(decision) for decision in latest],
+            "latest": [_describe_decision(decision, ledger.names) for decision in latest],
         }
 
 
-def _describe_decision(decision: Decision) -> dict[str, object]:
+def _describe_decision(decision: Decision, names: Mapping[str, str]) -> dict[str, object]:
     return {
         **{name: getattr(decision, name) for name in _FIELDS},
+        "reason": decision.reason and name_agents_in(decision.reason, names),
         "tag": decision.tag,
         "late": decision.late,
-        "outcome": {} if decision.limit else extract_outcome(decision),
+        "outcome": {} if decision.limit else extract_outcome(decision, names),
     }

@@ -1,5 +1,6 @@
 """Select the values from a decision to show in figures, web pages and summaries."""
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -10,18 +11,22 @@ PRICE, PAYMENT = "price", "payment"
 _MAX_UNNAMED_ENTRIES = 8
 
 
-def extract_outcome(decision: Decision) -> dict[str, float]:
+def extract_outcome(decision: Decision, member_names: Mapping[str, str] | None = None) -> dict[str, float]:
     """Return a decision's allocation, price and payment as a dict from name to number. The dict is empty
     if the decision is not confirmed. This function serves networks that define no fallback shares (the
     amounts of a resource that members may use when a decision fails).
 
-    If the result names only the leading entries of its allocation, the others are left out.
+    If the result names only the leading entries of its allocation, the others are left out. The entries of
+    a matching are members, which are called by their ``member_names``.
     """
     if decision.status != "confirmed":
         return {}
     result = decision.result or {}
     outcome: dict[str, float] = {}
     labels = list(map(str, result.get("allocation_names") or ()))
+    is_matching = labels[-1:] == ["alone"]
+    if is_matching and member_names:
+        labels = [member_names.get(label, label) for label in labels]
     for key in ("allocation" if "allocation" in result else "value", PRICE):
         value = result.get(key)
         entries = value if isinstance(value, list) else [value]

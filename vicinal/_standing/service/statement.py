@@ -6,7 +6,7 @@ import itertools
 import math
 import os.path
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -79,6 +79,7 @@ class LedgerStatement:
 
     Args:
         needs_everyone: whether it is a conflict that a participant of a decision has no source here.
+        names: what the bills and conflicts call a member, by id; by default its id.
     Attributes:
         totals: each member's totals according to its own entries.
         comparison: the bills and the conflicts.
@@ -93,6 +94,7 @@ class LedgerStatement:
         until: float | None = None,
         *,
         needs_everyone: bool = False,
+        names: Mapping[str, str] | None = None,
     ) -> None:
         self._ledgers, interval = ledgers, ledgers[0].interval
         self._first = None if since is None else first_number_from(since, interval)
@@ -106,6 +108,7 @@ class LedgerStatement:
             known=frozenset(name for ledger in ledgers for name in ledger.known_members),
             step=max(filter(None, (ledger.step for ledger in ledgers)), default=None),
             needs_everyone=needs_everyone,
+            names=names or {},
         )
 
     def read(self) -> Iterator[tuple[str, Decision]]:
@@ -157,8 +160,9 @@ class LedgerStatement:
             if binding and (
                 worst.status == "fallback" or (worst.id, worst.payment) != (best.id, best.payment)
             ):
+                name = self.comparison.names.get(member, member)
                 self.merge_conflicts.append(
-                    f"decision {best.id}: the records of {member} contradict each other"
+                    f"decision {best.id}: the records of {name} contradict each other"
                 )
             energy = max(
                 (decision.energy for decision in (best, worst) if decision.energy is not None), default=None

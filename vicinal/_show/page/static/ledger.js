@@ -65,7 +65,7 @@ class LedgerPage {
     document.title = `${ledger.member} in ${ledger.network} · vicinal`;
     $("title").textContent = `${ledger.member} in ${ledger.network}`;
     $("facts").textContent = `one decision every ${ledger.interval} s · times in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`;
-    offer($("member"), ledger.folders, ledger.folder);
+    offer($("member"), ledger.folders, ledger.folder, ledger.folder_names);
     offer($("resource"), ledger.resources, ledger.resources[Math.max(0, $("resource").selectedIndex)]);
     $("earlier").disabled = ledger.oldest === null || ledger.last - Number($("intervals").value) < ledger.oldest;
     $("later").disabled = this.until === null;
@@ -194,12 +194,13 @@ function explainUnits({ resources, interval }, hasPayments) {
 }
 
 // Fill a menu, and hide it unless there is a choice. An unchanged menu is left alone, because it may be open.
-function offer(menu, names, chosen) {
-  if (JSON.stringify([...menu.options].map(({ value }) => value)) !== JSON.stringify(names)) {
-    menu.replaceChildren(...names.map((name) => new Option(name, name)));
+function offer(menu, values, chosen, texts = values) {
+  const entries = values.map((value, k) => [texts[k], value]);
+  if (JSON.stringify([...menu.options].map(({ textContent, value }) => [textContent, value])) !== JSON.stringify(entries)) {
+    menu.replaceChildren(...entries.map(([text, value]) => new Option(text, value)));
   }
-  if (names.length && menu.value !== chosen) menu.value = chosen ?? names[0];
-  menu.parentElement.hidden = names.length < 2;
+  if (values.length && menu.value !== chosen) menu.value = chosen ?? values[0];
+  menu.parentElement.hidden = values.length < 2;
 }
 
 markOverflow();
