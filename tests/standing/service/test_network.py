@@ -33,10 +33,10 @@ def agent_log(monkeypatch, caplog):
 
 async def test_secrets_are_private_and_all_different(make_garage):
     garages = [make_garage(name, scheme="mqtts") for name in "12"]
-    logins = [path for garage in garages for path in garage.folder.glob("logins/*")]
+    logins = [path for garage in garages for path in garage.folder.glob("logins/*.login")]
     assert len({tomllib.loads(path.read_text())["password"] for path in logins}) == 12
     readable = {path.name for path in garages[0].folder.rglob("*") if path.stat().st_mode & 0o077}
-    assert readable == {"network.toml", "ca.pem"}
+    assert readable == {"network.toml", "ca.pem", ".gitignore"}
 
 
 async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(make_garage):
