@@ -46,7 +46,9 @@ def sweep(module, **options):
 
 
 def read_folder(folder):
-    return {path.relative_to(folder): path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
+    """Return the files of a sweep, apart from the .gitignore that stays to cover its earlier ones too."""
+    files = [path for path in Path(folder).rglob("*") if path.is_file() and path.name != ".gitignore"]
+    return {path.relative_to(folder): path.read_bytes() for path in files}
 
 
 def interrupt_after(rows):
@@ -79,6 +81,7 @@ def test_only_the_files_of_the_sweep_move(user_module):
     sweep(module, out="study")
     assert read_folder("study/earlier-1") == stored
     assert mine <= read_folder("study").items()
+    assert Path("study/.gitignore").is_file()
 
 
 def test_the_command_moves_its_summary_too_and_says_how_to_resume(user_module, capsys):
