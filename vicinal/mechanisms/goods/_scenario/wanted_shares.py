@@ -26,7 +26,7 @@ def estimate_wanted_share(utility: BundleUtility) -> Vector:
     ignored = utility.low + np.minimum(span, np.maximum(utility.low, 1.0))
     # Shrink all goods at once, as they may go together. Then adapt each to the others, twice.
     row = _find_largest_wanted(utility.values(smaller))
-    x = ignored if row is None else smaller[row]
+    x: Vector = ignored if row is None else smaller[row]
     for is_varied in np.tile(np.eye(utility.goods, dtype=bool), (2, 1)):
         values = utility.values(np.where(is_varied, smaller, x))
         if (row := _find_largest_wanted(values)) is None:
