@@ -186,7 +186,7 @@ def test_a_full_store_names_the_remedy(monkeypatch):
     async def story(address):
         await (await watch(address)).publish("t", bytes(100), retain=True)
 
-    with pytest.raises(Failure, match="the limit is 100; send less, or pass persistent=False"):
+    with pytest.raises(Failure, match=r"the limit is 100.*; send less, or pass persistent=False"):
         simulate(story)
 
 

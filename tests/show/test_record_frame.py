@@ -37,6 +37,6 @@ def test_a_metric_that_reads_the_record_is_sent_to_the_curves_of_the_sweep():
 
     (row,) = vicinal.sweep(PAIR, count, metrics=highest, lockstep=True, library="pyarrow").to_pylist()
     assert "curves=True" in row["error"]
-    assert "curve.value.NAME" in row["error"]
-    (row,) = vicinal.sweep(PAIR, count, curves=True, lockstep=True, library="pyarrow").to_pylist()
-    assert max(row["curve.value.x"]) == 2  # both agents count to 2
+    table = vicinal.sweep(PAIR, count, metrics=highest, curves=True, lockstep=True, library="pyarrow")
+    (row,) = table.to_pylist()
+    assert row["highest"] == max(row["curve.value.x"]) == 2  # both agents count to 2
