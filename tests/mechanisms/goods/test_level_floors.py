@@ -100,6 +100,12 @@ def test_a_negative_level_fails_unless_the_scenario_chooses(mechanism):
     assert run(wish_for((-3, 1, 2), "theta"), mechanism=mechanism).passed
 
 
+@each_mechanism
+@pytest.mark.parametrize("unit", [1e-6, 1e9])
+def test_a_level_that_rounding_puts_below_zero_passes(mechanism, unit):
+    assert run(wish_for((1, 2, -3), "theta", unit), mechanism=mechanism).passed
+
+
 @pytest.mark.extended("fits several functions")
 @pytest.mark.parametrize(
     ("utilities", "floor", "level"),
