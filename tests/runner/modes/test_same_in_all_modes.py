@@ -71,12 +71,13 @@ def test_a_different_result_is_shown_with_the_notice_that_explains_it(user_modul
 
 @pytest.mark.extended("starts real processes")
 @pytest.mark.processes
-def test_a_relative_file_fails_only_in_processes(user_module):
-    module = user_module("""
+def test_a_failure_only_in_processes_is_named(user_module):
+    module = user_module(f"""
+        import os
         from pathlib import Path
 
         def protocol(config):
-            yield Say(Path("shard").read_text())
+            yield Say(Path("shard" if os.getpid() == {os.getpid()} else "missing").read_text())
     """)
     Path("shard").write_text("1")
     with pytest.raises(AssertionError, match=r"finishes in lockstep, but fails in processes: .*FileNotFound"):
