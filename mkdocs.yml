@@ -1,6 +1,6 @@
 # The documentation site: `make docs` builds it into site/, with warnings as errors and without the network.
 site_name: vicinal
-site_description: Run agents as async processes that message only their graph neighbours over an MQTT broker
+site_description: Write a distributed algorithm as one Python function, find the crash or lost message that breaks it, and run it on a real network
 docs_dir: docs
 site_dir: site
 # Link to .html files, so the site can be read from a folder as well as from a server.

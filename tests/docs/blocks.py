@@ -2,6 +2,7 @@
 
 A block is saved as a file if its title is a file name, or if its first line is ``# name.py`` or
 ``# name.toml``. Any other ``text`` block is the output of the code before it, and ``...`` matches anything.
+A ``diff`` block changes the file that its title names.
 
 An HTML comment before a block changes how the block is tested:
 
@@ -61,6 +62,14 @@ class Block:
         """
         named = _FILE_TITLE.match(self.title) or _NAMED.match(self.text.partition("\n")[0])
         return named[1] if named else None
+
+    def apply_to(self, text: str) -> str:
+        """Return a file's text with the change that this ``diff`` block shows."""
+        lines = self.text.splitlines()
+        before = "\n".join(line[1:] for line in lines if not line.startswith("+"))
+        after = "\n".join(line[1:] for line in lines if not line.startswith("-"))
+        assert text.count(before) == 1, f"{self.file} does not have these lines exactly once"
+        return text.replace(before, after)
 
     def commands(self) -> list[str]:
         """Return the commands of a shell session, without prompts, comments and output.

@@ -3,9 +3,7 @@
 import asyncio
 import os
 import re
-import shlex
 import shutil
-import sys
 
 import httpx
 import pytest
@@ -13,10 +11,9 @@ import pytest
 import vicinal
 from tests.deploy.connect.conftest import programs as programs
 from tests.deploy.connect.plant import WAIT, exchange
-from tests.docs.blocks import DOCS, blocks
-from tests.ports import choose_free_port
+from tests.docs.blocks import DOCS
+from tests.docs.terminals import Terminals
 from vicinal.broker import access, codec
-from vicinal.broker.embedded import find_server
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import parse_url
 
@@ -24,61 +21,24 @@ pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("s
 PAGE = DOCS / "guides/connect.md"
 
 
-class Terminals:
-    """The reader's terminals, in a folder with the page's files."""
-
-    def __init__(self, programs):
-        self.folder = programs.folder
-        self.ports = {usual: str(choose_free_port()) for usual in ("1883", "8000", "8883")}
-        self._programs = programs
-        for block in blocks(PAGE):
-            if block.file is not None:
-                (self.folder / block.file).write_text(self._localise(block.text) + "\n")
-        if os.geteuid() == 0:  # Mosquitto would change to a user that cannot read the folder
-            with (self.folder / "mosquitto.conf").open("a") as config:
-                config.write("user root\n")
-
-    def _localise(self, text):
-        return re.sub("|".join(self.ports), lambda usual: self.ports[usual[0]], text)
-
-    def find(self, part):
-        """Return the words of the first command with this part, and patterns of the lines shown after it."""
-        sessions = [self._localise(block.text) for block in blocks(PAGE) if block.language == "console"]
-        entries = [entry.splitlines() for text in sessions for entry in re.split(r"(?m)^\$ ", text)[1:]]
-        command, *shown = next(entry for entry in entries if part in entry[0])
-        return shlex.split(command), [".*".join(map(re.escape, line.split("..."))) for line in shown]
-
-    async def start(self, part, *more):
-        (program, *words), _ = self.find(part)
-        if program == "mosquitto":
-            return await self._programs.start(find_server("mosquitto"), *words)
-        module = [] if program == "python" else ["-m", program]
-        return await self._programs.start(sys.executable, *module, *words, *more)
-
-    async def follow(self, part, *more):
-        """Start a command, and wait until it has printed what the page shows."""
-        program = await self.start(part, *more)
-        for pattern in self.find(part)[1]:
-            await program.expect(pattern)
-        return program
-
-    async def start_rooms(self, *logins):
-        await self.start(f"{logins[0]} a 18")
-        b = await self.start(f"{logins[1]} b 21")
-        return b, await self.follow(f"{logins[2]} c 27")
-
-    async def start_broker(self):
-        return await self.follow("vicinal broker", "--port", self.ports["1883"])
-
-
 @pytest.fixture
 def terminals(programs):
-    return Terminals(programs)
+    terminals = Terminals(programs, PAGE)
+    if os.geteuid() == 0:  # Mosquitto would change to a user that cannot read the folder
+        with (terminals.folder / "mosquitto.conf").open("a") as config:
+            config.write("user root\n")
+    return terminals
+
+
+async def start_rooms(terminals, *logins):
+    await terminals.start(f"{logins[0]} a 18")
+    b = await terminals.start(f"{logins[1]} b 21")
+    return b, await terminals.follow(f"{logins[2]} c 27")
 
 
 async def test_three_services_share_a_mean_while_one_of_them_and_the_broker_restart(terminals):
     broker = await terminals.start_broker()
-    b, c = await terminals.start_rooms(*["nodes.url"] * 3)
+    b, c = await start_rooms(terminals, *["nodes.url"] * 3)
     await (await terminals.follow("vicinal watch")).stop()
     await c.stop()
     await b.expect(re.search(r"print `(mean.*?)`", PAGE.read_text("utf-8"))[1], is_new=True)
@@ -121,7 +81,7 @@ async def test_the_fastapi_service_joins_and_ends_with_its_node(terminals):
 async def test_the_readers_mosquitto_enforces_the_graph(terminals):
     assert await (await terminals.follow("--at")).wait() == 0
     await (await terminals.start("mosquitto -c")).expect("running")
-    await terminals.start_rooms("agent-a.url", "agent-b.url", "agent-c.url")
+    await start_rooms(terminals, "agent-a.url", "agent-b.url", "agent-c.url")
     url = (terminals.folder / "logins/agent-c.url").read_text().strip()
     assert await list_first_topics(url, "house/b/to/c", 3) == {"house/b/to/c"}
 
