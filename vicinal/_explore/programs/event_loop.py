@@ -1,4 +1,8 @@
-"""The event loops of a program. Each runs in one of its threads, so a coroutine may block as in a process."""
+"""The event loops that a program creates, for example with ``asyncio.run``.
+
+A coroutine may make a blocking call, such as ``time.sleep``. On the agent's own loop, that would stall the
+simulation. So each loop of a program runs inside one of its simulated threads, and only that thread waits.
+"""
 
 import asyncio
 import signal
@@ -23,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal._explore.programs.program import Program
     from vicinal._explore.programs.threads import ProgramThread
 
-_EXECUTOR_THREADS = 32  # asyncio's limit; its actual number depends on the machine
+_EXECUTOR_THREADS = 32  # asyncio's upper limit; its real default depends on the machine
 _ASYNCIO: Any = BaseSelectorEventLoop
 
 
@@ -34,7 +38,7 @@ class ProgramLoop(SocketLoop):
         agent = owner.loop
         super().__init__(agent._world, agent.sockets.port, self._wake_thread, agent._rate)
         self.sockets = agent.sockets
-        self.after_turn = lambda: True  # other threads run between its turns
+        self.after_turn = lambda: True  # end `run_ready` after each turn, so that other threads can run
         self._owner = owner
         self._idle_thread: ProgramThread | None = None
         self._is_running = False
@@ -53,7 +57,7 @@ class ProgramLoop(SocketLoop):
             while not self._finish_turn():
                 if self.ready:
                     thread.end_turn()
-                    VirtualLoop.run_ready(self)  # which lets idle writers rest
+                    VirtualLoop.run_ready(self)  # unlike `self.run_ready`, this does not poll idle writers
                 else:
                     self._idle_thread = thread
                     thread.suspend()
@@ -101,7 +105,7 @@ class ProgramLoop(SocketLoop):
     def call_soon(
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> CallbackHandle:
-        if RUNNING.thread is None:  # as in asyncio, a call from another thread leaves the loop asleep
+        if RUNNING.thread is None:  # as in asyncio, a call from another thread does not wake the loop
             self._wake_thread()
         return super().call_soon(callback, *args, context=context)
 
@@ -121,7 +125,7 @@ class ProgramLoop(SocketLoop):
 
     @property
     def oversleeps(self) -> bool:
-        """Whether it has callbacks from another thread, which has not woken it."""
+        """Whether another thread has scheduled callbacks on this loop without waking it."""
         return self._idle_thread is not None and bool(self.ready)
 
     def add_signal_handler(self, sig: int, callback: Any, *args: object) -> None:
@@ -145,7 +149,7 @@ class ProgramLoop(SocketLoop):
         return RUNNING.thread
 
     def _stop_after(self, future: asyncio.Future[object]) -> None:
-        if not isinstance(peek_exception(future), SystemExit):  # which has already ended `run_forever`
+        if not isinstance(peek_exception(future), SystemExit):  # SystemExit has ended `run_forever` already
             self.stop()
 
     def _finish_turn(self) -> bool:
@@ -201,11 +205,14 @@ class ProgramLoop(SocketLoop):
         error = context.get("exception")
         if (
             isinstance(error, Exception) and error.__traceback__
-        ):  # libraries also leave unraised ones in futures
+        ):  # libraries also put exceptions into futures without raising them
             self._owner.report_exception("a task or callback", error)
 
     def report_failed_tasks(self) -> None:
-        """Report the exceptions that asyncio would not even log, because the program keeps their tasks."""
+        """Report the tasks that failed unnoticed.
+
+        asyncio logs such an exception only when the task is freed, so never while the program refers to it.
+        """
         for task in self._failed.values():
             if has_unretrieved_exception(task):
                 self.default_exception_handler({"exception": peek_exception(task)})

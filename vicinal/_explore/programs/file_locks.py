@@ -1,4 +1,7 @@
-"""``fcntl.flock`` in a program. The system's locks would outlast its start, and block the other agents."""
+"""Simulate ``fcntl.flock`` for ``run_program``.
+
+All agents share one process, so a real lock would survive a simulated crash, and would block other agents.
+"""
 
 import contextlib
 import errno
@@ -12,7 +15,7 @@ with contextlib.suppress(ImportError):  # Windows has no flock to replace
 if TYPE_CHECKING:
     from vicinal._explore.programs.threads import ProgramThread
 
-_RETRY_SECONDS = 0.01  # a plain choice
+_RETRY_SECONDS = 0.01  # arbitrary
 
 
 class FileLock:
@@ -20,7 +23,8 @@ class FileLock:
 
     def __init__(self, file: Any, operation: int) -> None:
         self.descriptor: int = file if isinstance(file, int) else file.fileno()
-        self._file = None if isinstance(file, int) else weakref.ref(file)  # dropping a file closes it
+        # A strong reference would keep the file open.
+        self._file = None if isinstance(file, int) else weakref.ref(file)
         self._status = os.fstat(self.descriptor)
         self._is_shared = bool(operation & fcntl.LOCK_SH)
 
@@ -37,7 +41,7 @@ class FileLock:
 
 
 def lock_file(thread: ProgramThread, file: Any, operation: int) -> None:
-    """Replace ``flock``. Only the other locks of the same start can be in the way."""
+    """Replace ``flock``. A lock conflicts only with other locks of the same execution of the program."""
     locks = thread.program.process.file_locks
     wanted = FileLock(file, operation)
     locks.pop(wanted.descriptor, None)

@@ -1,4 +1,8 @@
-"""What a simulation sets up while it runs programs, so that none hangs in silence."""
+"""Prepare the process for running programs, once for each simulation.
+
+This installs the replacements of ``replacements.py``. It also guards against a program that blocks in a real
+system call, which would hang the simulation without any message.
+"""
 
 import _thread
 import contextlib
@@ -19,18 +23,21 @@ from vicinal.node._async.limits import MAX_STEP_CPU_SECONDS
 if TYPE_CHECKING:
     from vicinal._explore.incarnation import Surroundings
 
-_IDLE_SHARE = 0.01  # a process that uses less of a core is taken to wait; a plain choice
+_IDLE_SHARE = 0.01  # arbitrary; a process that uses less of a core counts as blocked
 _allocate_real_lock = _thread.allocate_lock
 _start_real_thread = _thread.start_new_thread
 _only_host = _allocate_real_lock()
 
 
 class Host:
-    """The replacements and guards for all programs of one simulation, until it returns to its caller.
+    """The replacements and guards that all programs of one simulation share.
+
+    They stay installed until the simulation returns to its caller.
 
     Attributes:
         is_in_step: whether a program's thread is running.
-        old_objects: exists in an audited run.
+        old_objects: the check for real locks and thread-locals. It is None unless the run is audited, that
+            is, examined for calls that escape the simulation.
     """
 
     current: Host | None = None
@@ -71,7 +78,11 @@ class Host:
 
     @contextlib.contextmanager
     def _ticking_while_blocked(self) -> Iterator[None]:
-        """Send the watchdog's signal while a program waits in the system, where its timer stands still."""
+        """Keep the watchdog working while a program is blocked in a real system call.
+
+        The watchdog's timer counts CPU time, so it stops during such a call. A real thread notices that the
+        process is idle, and sends the timer's signal instead.
+        """
         interval = (self.world.setup.step_timeout or MAX_STEP_CPU_SECONDS) / TICKS
         is_hosting, is_ticking = _allocate_real_lock(), _allocate_real_lock()
         main = threading.get_ident()

@@ -1,4 +1,7 @@
-"""The private names of CPython on which ``run_program`` relies. ``make test-pythons`` tests them."""
+"""The parts of ``run_program`` that rely on private names of CPython.
+
+A new Python may change those names, so they are kept in one file. ``make test-pythons`` tests them.
+"""
 
 import _thread
 import _threading_local
@@ -33,19 +36,23 @@ _close_socket = SimulatedSocket.close
 _real_shutdown = logging.shutdown
 _real_handle_loggers = vars(logging.config)["_handle_existing_loggers"]
 _real_monotonic = vars(threading)["_time"]
-# The modules of the standard library that have bound what a program needs replaced
+# The modules of the standard library whose globals are searched for functions and objects to replace
 STANDARD_MODULES = frozenset(
     {"threading", "_threading_local", "concurrent.futures.thread", "queue", "selectors", "select", "socket"}
     | {"asyncio", "atexit", "builtins", "os", "signal", "uuid", "_posixsubprocess", "fcntl"}
 )
-# These classes are written in C, and do not use `threading.Lock`.
+# C class -> its Python version. The C classes would not notice that threads and locks are simulated.
 PYTHON_CLASSES = {_REAL_LOCAL: _threading_local.local, queue.SimpleQueue: vars(queue)["_PySimpleQueue"]}
 
 setattr(Lock, "_at_fork_reinit", Lock.__init__)  # noqa: B010
 
 
 class _NumberedFuture(concurrent.futures.Future[object]):
-    """A pool's future. ``as_completed`` and ``wait`` use sets, whose order must not depend on addresses."""
+    """A future of a thread pool, with a reproducible hash.
+
+    ``as_completed`` and ``wait`` keep futures in sets, whose order would otherwise depend on memory
+    addresses.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -56,7 +63,11 @@ class _NumberedFuture(concurrent.futures.Future[object]):
 
 
 def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]:
-    """Yield what makes the standard library wait on ``Lock``, in virtual time, and for simulated sockets."""
+    """Yield the patches that make the standard library use simulated locks, time and sockets.
+
+    Args:
+        replace: returns the replacement for a real function.
+    """
     yield threading, "_CRLock", None  # `RLock` then builds on `Lock`
     yield threading, "_time", _read_monotonic
     yield queue, "time", _read_monotonic
@@ -72,7 +83,7 @@ def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]
 
 
 def list_process_variables(loop_policy: object) -> Iterator[Variable]:
-    """Yield the variables of the standard library that each program has to itself, with their values."""
+    """Yield the standard library's variables that each program has for itself, with their initial values."""
     yield threading, "_counter", itertools.count(1).__next__  # names the threads
     yield asyncio.events, "_event_loop_policy", loop_policy
     yield _POOL, "_threads_queues", weakref.WeakKeyDictionary()
@@ -82,7 +93,8 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
     yield logging.getLogger("vicinal"), "_cache", {}
     yield logging, "_handlerList", []  # `dictConfig` closes all of these
     yield logging, "_handlers", weakref.WeakValueDictionary()
-    yield platform, "_uname_cache", None  # a program's answers lack what a subprocess would tell
+    # A program cannot run subprocesses, so it would cache incomplete answers.
+    yield platform, "_uname_cache", None
     yield platform, "_platform_cache", {}
 
 
@@ -91,12 +103,12 @@ def _read_monotonic() -> float:
 
 
 def _shut_down_logging(handlerList: Any = None) -> None:
-    """Replace ``logging.shutdown``, whose default is always the test's list."""
+    """Replace ``logging.shutdown``, whose default argument is the test's list of handlers."""
     _real_shutdown(vars(logging)["_handlerList"] if handlerList is None else handlerList)
 
 
 def _handle_existing_loggers(existing: list[str], children: list[str], disable: bool) -> None:
-    """Let ``dictConfig`` and ``fileConfig`` silence the older loggers only for their own program."""
+    """Make ``dictConfig`` and ``fileConfig`` disable existing loggers only for the calling program."""
     if RUNNING.thread is not None:
         process = RUNNING.thread.program.process
         for name in existing:
@@ -109,7 +121,7 @@ def _handle_existing_loggers(existing: list[str], children: list[str], disable: 
 
 
 def _close_after_files(sock: SimulatedSocket) -> None:
-    """Keep a socket open for the files of its ``makefile``, as ``http.client`` expects."""
+    """Close a socket only when all files from its ``makefile`` are closed, as ``http.client`` expects."""
     if sock._io_refs and RUNNING.thread is not None and not RUNNING.thread.program.has_ended:
         vars(sock)["is_closing"] = True
     else:
@@ -134,14 +146,18 @@ def shut_down_pools() -> None:
 
 
 class _CopiedLocal(_threading_local.local):
-    """Replaces a ``threading.local``. Its values remain for real threads, and for a program's main thread."""
+    """Replaces a ``threading.local`` that was created before the program.
+
+    Real threads and a program's main thread begin with its values. A program's other threads begin with none.
+    """
 
     def __init__(self, old: object) -> None:
         if RUNNING.thread is None or RUNNING.thread is RUNNING.thread.program.main:
             self.__dict__.update(vars(old))
 
 
-# The class of an object from before the program -> what makes its replacement
+# Objects that were created before the program are real ones, which do not know simulated threads. This maps
+# the class of such an object to a function that makes its replacement.
 OLD_OBJECTS: dict[type, Callable[[Any], object]] = {
     _thread.LockType: Lock,
     _thread.RLock: lambda _: threading.RLock(),
@@ -151,9 +167,11 @@ OLD_OBJECTS: dict[type, Callable[[Any], object]] = {
 
 
 class OldObjectWatch:
-    """The real ``RLock`` and ``local`` objects, which all threads of a program would share in silence.
+    """Detects that a program uses a real ``RLock`` or ``threading.local`` which has not been replaced.
 
-    Finding them is slow, so only an audited run does.
+    To such an object, all simulated threads are the same thread. So the lock would exclude nobody, and the
+    threads would share the local's values, without any error. Finding these objects is slow, so only an
+    audited run does it.
     """
 
     def __init__(self) -> None:

@@ -1,4 +1,9 @@
-"""Find the installed libraries that still hold objects of a start that has ended, as a scheduler does."""
+"""Find the installed libraries that still hold objects of a program after it has exited or crashed.
+
+A real restart imports every library again, but a simulated one keeps most of them. So a library may carry
+state over, such as the jobs of a scheduler. If a run fails, its message names these libraries as a possible
+cause. The objects of an ended execution are called *leftovers*.
+"""
 
 import contextlib
 import enum
@@ -15,17 +20,20 @@ from typing import Any
 from vicinal._explore.interception.callers import REAL_PACKAGES
 from vicinal.node._user_code.source_files import is_user_file
 
-_MAX_OBJECTS = 20_000  # for each library and failed run, of which shrinking makes many; a plain choice
-_DEAD_ENDS = (ModuleType, FrameType, logging.Logger)  # these lead to everything
-_left = weakref.WeakValueDictionary[int, object]()  # by id
+_MAX_OBJECTS = 20_000  # arbitrary; this many are searched for each library, after every run that fails
+_DEAD_ENDS = (ModuleType, FrameType, logging.Logger)  # not searched, because they refer to everything
+_left = weakref.WeakValueDictionary[int, object]()  # the leftovers that are still alive, by id
 
 
 class StartMark:
-    """Stands for one start. Its sockets and streams refer to it, and after its end so do its globals."""
+    """Marks the objects of one execution of a program.
+
+    Its sockets and streams refer to the mark, and after it has ended so do its globals.
+    """
 
 
 def note_leftovers(mark: StartMark, namespaces: Iterable[dict[str, Any]]) -> set[int]:
-    """Remember the mark and the globals of a start that has ended, and return their ids."""
+    """Remember the mark and the globals of an execution that has ended, and return their ids."""
     objects: list[object] = [mark]
     for namespace in namespaces:
         namespace["__vicinal_ended__"] = mark
@@ -46,7 +54,11 @@ def name_package(value: object) -> str:
 
 
 def list_holders(packages: Collection[str], ignored: Collection[int]) -> list[str]:
-    """Return those of the packages that are installed libraries, and hold leftovers with other ids."""
+    """Return those of the packages that are installed libraries and hold leftovers.
+
+    Args:
+        ignored: the ids of the leftovers that do not count.
+    """
     namespaces = {
         name: object.__getattribute__(module, "__dict__")
         for name, module in sys.modules.copy().items()
@@ -64,7 +76,11 @@ def list_holders(packages: Collection[str], ignored: Collection[int]) -> list[st
 
 
 def _reaches_leftover(package: str, roots: list[object], seen: set[int], ignored: Collection[int]) -> bool:
-    """Search a library's globals, breadth first. What a program has only imported from there is no find."""
+    """Return whether a library's globals lead to a leftover, searching breadth first.
+
+    The mark of an execution counts, and so does an instance of one of the library's own classes. A class, an
+    enum member or a global that the program has merely imported from the library does not.
+    """
     imported = {*map(id, roots)}
     waiting = deque(roots)
     limit = len(seen) + _MAX_OBJECTS

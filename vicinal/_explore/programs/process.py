@@ -1,4 +1,8 @@
-"""What a program would have to itself in a process, such as its modules, streams and log handlers."""
+"""Give a program the global state of a process of its own: modules, streams, log handlers and so on.
+
+All programs share the test's process, and would otherwise overwrite each other's state. So each program's
+values are swapped in before one of its threads runs, and swapped out afterwards.
+"""
 
 import asyncio
 import contextlib
@@ -25,14 +29,15 @@ if TYPE_CHECKING:
     from vicinal._explore.programs.file_locks import FileLock
 
 _compile = functools.lru_cache(compile)  # a search starts a program hundreds of times
-_TOOLS = ("tempfile", "bdb")  # temporary files outlast the run, and a debugger talks to its user
+# Calls from these modules are not simulated: temporary files outlast the run, and a debugger needs its user.
+_TOOLS = ("tempfile", "bdb")
 
 
 class Command:
     """A program with its arguments, as ``run_program`` takes them.
 
     Attributes:
-        packages: the top-level names that each start imports anew.
+        packages: the top-level packages that each execution imports again.
     """
 
     def __init__(
@@ -58,7 +63,10 @@ class Command:
             self.packages.add("__main__")
 
     def list_named_packages(self) -> set[str]:
-        """Return what may be the packages that the program names, if it is a function of the test."""
+        """If the program is a function, return the names of the packages that it may use.
+
+        The result may also hold names that are no packages.
+        """
         names = getattr(getattr(self._program, "__code__", None), "co_names", ())
         values = map(getattr(self._program, "__globals__", {}).get, names)
         return {*map(_top_level, names), *map(name_package, values)}
@@ -80,29 +88,32 @@ class Command:
 
 
 class Process:
-    """The globals of one start of a program. They are in place only between ``enter`` and ``leave``.
+    """The global state of one execution of a program.
+
+    The process is *entered* between ``enter`` and ``leave``, and only then is this state installed.
 
     Attributes:
-        socket_timeout: that of ``socket.setdefaulttimeout``.
-        file_locks: those of ``flock``, by descriptor.
-        standard_descriptors: those of the test's streams, which it may neither close nor redirect.
-        leftovers: the ids of its objects, once it has ended.
+        socket_timeout: the value that the program has given to ``socket.setdefaulttimeout``.
+        file_locks: the locks that it has taken with ``flock``, by descriptor.
+        standard_descriptors: the descriptors of the test's streams, which the program may neither close nor
+            redirect.
+        leftovers: the ids of the program's objects, once it has ended.
     """
 
     def __init__(self, command: Command, loop_policy: object) -> None:
         self._packages = set(command.packages)
         self._own_modules: dict[str, ModuleType] = {}
-        self._hidden_modules: dict[str, ModuleType] = {}  # the caller's, with the same names
+        self._hidden_modules: dict[str, ModuleType] = {}  # the test's modules of the same names
         self._outer_names: set[str] = set()
-        self._names: list[str] = []  # of the modules to move aside next
+        self._names: list[str] = []  # the modules that `leave` takes out of sys.modules
         self._hidden_names: list[str] = []
-        self._module_count = self._outer_module_count = 0  # the names are listed only if these change
+        self._module_count = self._outer_module_count = 0  # sys.modules is scanned only if its size changes
         self.socket_timeout: float | None = None
         self.file_locks: dict[int, FileLock] = {}
         self.standard_descriptors = {0, 1, 2}
         self.mark = StartMark()
         self.leftovers: set[int] = set()
-        self._other_folder = os.getcwd()  # its own, or the test's while it has been entered
+        self._other_folder = os.getcwd()  # the test's folder while entered, and otherwise the program's
         lent = {name: stream for name in STANDARD_STREAMS if (stream := getattr(sys, name)) is not None}
         self._streams = {
             name: BorrowedStream(stream, self.standard_descriptors, self.mark)
@@ -111,9 +122,11 @@ class Process:
         for name in ("stdin", "stdout", "stderr"):
             if name in lent and lent[name] is lent.get(f"__{name}__"):
                 self._streams[f"__{name}__"] = self._streams[name]
-        self._loggers: list[logging.Logger] = [logging.root]  # those whose handlers are its own
+        # The loggers on which the program has its own handlers.
+        self._loggers: list[logging.Logger] = [logging.root]
         self._handlers_to_close: list[logging.Handler] = []
-        callers_root = logging.RootLogger(logging.root.level)  # for notices
+        # vicinal's notices still go to the test's handlers.
+        callers_root = logging.RootLogger(logging.root.level)
         callers_root.handlers = logging.root.handlers
         variables = [
             (sys, "argv", list(command.argv)),
@@ -127,7 +140,7 @@ class Process:
             (logging.getLogger("vicinal"), "disabled", False),
             *list_process_variables(loop_policy),
         ]
-        # Each has a namespace, a name, and the value that is not in place now.
+        # Each entry is [namespace, name, the value that is swapped out now].
         self._variables: list[list[Any]] = [[vars(owner), name, value] for owner, name, value in variables]
         _forget_log_levels()
 
@@ -158,39 +171,42 @@ class Process:
         self._outer_module_count = len(modules)
 
     def is_in_outside_code(self) -> bool:
-        """Return whether the running thread is in a tool, or imports a library, which outlasts the run."""
+        """Return whether the running thread is in one of the ``_TOOLS``, or is importing a library.
+
+        What such code creates outlasts the run, so it needs the real system calls.
+        """
         return is_outside_program(_TOOLS, self._is_own)
 
     def own_handlers(self, logger: logging.Logger) -> None:
-        """Keep the changes to a logger's handlers in this process, which must have been entered."""
+        """Give the program its own list of a logger's handlers. Call this only while entered."""
         if logger not in self._loggers:
             self._loggers.append(logger)
             self.own_variable(logger, "handlers")
             logger.handlers = [one for one in logger.handlers if isinstance(one, logging.NullHandler)]
 
     def own_variable(self, owner: object, name: str) -> None:
-        """Keep the assignments to an attribute in this process, which must have been entered."""
+        """Hide the program's assignments to an attribute from all others. Call this only while entered."""
         namespace = vars(owner)
         if not any(variable[0] is namespace and variable[1] == name for variable in self._variables):
             self._variables.append([namespace, name, namespace[name]])
 
     def list_imported_packages(self) -> set[str]:
-        """Return the packages from which the globals of its modules come."""
+        """Return the packages that define the values of the program's global variables."""
         return {name_package(value) for namespace in self._list_namespaces() for value in namespace.values()}
 
     def note_leftovers(self) -> None:
-        """Remember its objects, because it has ended. It must not have been entered."""
+        """Remember the objects of the ended program for ``leftovers.py``. Do not call this while entered."""
         self.leftovers = note_leftovers(self.mark, self._list_namespaces())
 
     def stop_logging(self) -> None:
-        """Take its handlers away, since a killed process logs nothing. It must not have been entered."""
+        """Remove the log handlers, since a killed process logs nothing. Do not call this while entered."""
         for variable in self._variables:
             if variable[1] == "handlers":
                 self._handlers_to_close += variable[2]
                 variable[2] = [logging.NullHandler()]
 
     def close(self) -> None:
-        """Close its log files, and flush its output. It must have been entered."""
+        """Close the program's log files, and flush its output. Call this only while entered."""
         _forget_log_levels()
         for handler in self._handlers_to_close:
             handler.close()
@@ -211,7 +227,10 @@ class Process:
             os.chdir(target)
 
     def _is_own(self, name: str, file: object) -> bool:
-        """Return whether a module is in one of its packages, or a user's file that it is first to import."""
+        """Return whether a module belongs to this execution, so that the next one imports it again.
+
+        That holds for the program's packages, and for a user's file that the test has not imported.
+        """
         package = _top_level(name)
         if package in self._packages or package == "__main__":
             return True

@@ -1,4 +1,4 @@
-"""One start of a program: its threads, and how it ends."""
+"""One execution of a program: run its threads, detect its exit or deadlock, and clean up after it."""
 
 import asyncio
 import contextlib
@@ -26,7 +26,8 @@ from vicinal.errors import VicinalError
 from vicinal.node._async.agent_function import describe_exception
 from vicinal.topologies._graphs.agent_names import name_agent
 
-# An agent may import this module, and time-machine crashes unless the functions of `time` are compiled ones.
+# This module may be imported inside an agent, where the clocks are replaced. The import of time-machine
+# crashes unless the functions of `time` are the real ones.
 with restore_real_clocks():
     import time_machine
 
@@ -45,7 +46,7 @@ _ADVICE_ON_SPINS = (
     "If it waits for a device, use a fake."
 )
 _OVERSLEEPS = "an event loop sleeps although another thread has given it work; use loop.call_soon_threadsafe"
-# How the description of a refusal begins -> what to do
+# The advice for each kind of call that the simulation refuses
 _KEPT_CLOCK = f"if a class or a default argument has kept this clock, {_FRESH}; otherwise {_FAKE}"
 _REMEDIES: dict[OutsideKind, str] = {
     "multiprocessing": "let threads stand in, with mock.patch.multiple("
@@ -66,12 +67,12 @@ class Deadlock(VicinalError):
 
 
 class Program:
-    """One start of a program in an agent.
+    """One execution of a program in an agent. Each restart makes a new instance.
 
     Attributes:
-        threads: those that have not ended.
+        threads: its threads that have not ended.
         held: the locks that they hold.
-        exit: its result is the exception with which the program ends.
+        exit: a future whose result is the exception with which the program ends, such as ``SystemExit``.
     """
 
     def __init__(self, loop: SocketLoop, command: Command) -> None:
@@ -86,7 +87,7 @@ class Program:
         self._world = loop._world
         self._is_over = False
         self._main_result: BaseException | None = None
-        self._exceptions: dict[str, None] = {}  # those that it has survived
+        self._exceptions: dict[str, None] = {}  # descriptions of the exceptions that it has survived
         self.last_words = ""
         self.main = self.start_thread(
             threading.Thread(name="MainThread", daemon=False), functools.partial(self._run_main, command)
@@ -133,7 +134,7 @@ class Program:
             self._exit(self._main_result, _ADVICE_ON_RESTART)
 
     def take_step(self, thread: ProgramThread, switch: Callable[[], object]) -> None:
-        """Run a thread until it waits, with the program's globals in place and its time in ``datetime``."""
+        """Run a thread until it waits, with the program's globals installed and ``datetime`` simulated."""
         host = Host.find_or_start(self._world, is_audited=self.loop.is_audited)
         if host.old_objects is not None:
             host.old_objects.begin_step()
@@ -210,12 +211,12 @@ class Program:
             )
 
     def _notice(self, subject: str, text: str) -> None:
-        """Give one notice in a search for each agent and subject."""
+        """Give a notice, but only once in a search for each agent and subject."""
         name = f"the program of agent {self.loop.sockets.host}"
         notice_once(self._world.setup, f"{name} {subject}", Notice("unfinished-work", f"{name} {text}"))
 
     def describe_threads(self) -> str:
-        """Return the lines of a failure that say where each thread waits, or "" if the program has ended."""
+        """Return where each thread waits, for a failure's message, or "" if the program has ended."""
         if self.has_ended:
             return ""
         self._report_silent_exceptions()
@@ -231,7 +232,11 @@ class Program:
         return f"\nIn the program of agent {agent}:" + "".join(f"\n  {line}" for line in lines)
 
     def advise_on_leftovers(self, latest: Iterable[Program]) -> str:
-        """Return a line on the libraries that hold objects of other starts than these, or "" if none does."""
+        """Return advice on the libraries that hold objects of earlier executions, or "" if none does.
+
+        Args:
+            latest: the current executions, whose objects do not count.
+        """
         packages = self.process.list_imported_packages() | self._command.list_named_packages()
         holders = list_holders(packages, {key for program in latest for key in program.process.leftovers})
         if not holders:
@@ -242,7 +247,7 @@ class Program:
         )
 
     def advise(self, error: BaseException) -> str:
-        """Return what a failure or a refusal with this exception should add."""
+        """Return the advice to add to the message of this exception, which may be ""."""
         if isinstance(error, OutsideSimulation):
             return _REMEDIES.get(error.kind, _FAKE)
         if isinstance(error, Spinning):
@@ -265,7 +270,7 @@ class Program:
             self.end_connections()
 
     def end_connections(self) -> None:
-        """Close the program's sockets, as the system would. Nothing that it does from now on gets out."""
+        """Close the program's sockets, as the system does at an exit, so that it can send nothing more."""
         self._report_silent_exceptions()
         self._is_over = True
         for loop in self.loops:
@@ -287,6 +292,6 @@ class Program:
         finally:
             for lock in list(self.held):
                 lock.release()
-            for thread in self.threads:  # the real methods would take it for a running thread
+            for thread in self.threads:  # the real `join` and `is_alive` would consider the thread running
                 vars(thread.public).update(join=thread.join, is_alive=lambda: False)
             self.end_connections()

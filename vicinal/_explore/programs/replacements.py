@@ -1,5 +1,9 @@
 """Replace the locks, threads and system calls of the standard library while a simulation has a program.
 
+The real ones would block, signal or end the test's own process. Many modules keep such a function under a
+name of their own, after ``from threading import Lock``, so the globals of the imported modules are patched
+too.
+
 Outside a program's threads, each replacement behaves as the real function does.
 """
 
@@ -47,7 +51,7 @@ _REFUSED = {
     "_thread.interrupt_main",
     "a selector": "select.epoll select.kqueue",
 }
-_THREAD_KEY = "_vicinal_thread"  # in the attributes of a `Thread`
+_THREAD_KEY = "_vicinal_thread"  # the attribute of a `Thread` that holds its `ProgramThread`
 
 
 class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
@@ -55,9 +59,10 @@ class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  
 
 
 def _in_program(real: Any, simulated: Callable[..., object], *, during_imports: bool = False) -> Any:
-    """Return a function that passes a program's calls to ``simulated``, with the calling thread.
+    """Return a function that calls ``simulated`` in a program's threads, and ``real`` elsewhere.
 
-    A library's import gets the real function, unless ``during_imports`` is set.
+    ``simulated`` gets the calling thread as its first argument. While a program imports a library, ``real``
+    is called too, unless ``during_imports`` is set.
     """
 
     @functools.wraps(real, updated=())
@@ -79,7 +84,7 @@ def _refuse(description: str, thread: ProgramThread, /, *args: object, **kwargs:
 def _refuse_command(
     thread: ProgramThread, popen: object, /, args: object = None, *more: object, **options: object
 ) -> NoReturn:
-    """Refuse a ``Popen``. The module ``platform`` answers without its commands if they are missing."""
+    """Refuse a ``Popen``. The module ``platform`` copes with a missing command, so it gets that error."""
     if is_called_through(["platform"]):
         raise FileNotFoundError(f"the command {args!r} is not simulated")
     _refuse(f"a subprocess for {args!r:.100}", thread)
@@ -113,14 +118,15 @@ def _get_public(thread: ProgramThread) -> threading.Thread:
 
 
 def _register_at_exit(thread: ProgramThread, function: Any, /, *args: Any, **kwargs: Any) -> object:
-    """Drop a program's handler, which would run after the test and with real sockets."""
-    if getattr(function, "__self__", None) is weakref.finalize:  # it registers only once, for all
+    """Ignore a program's ``atexit`` handler, which would run after the test and with real sockets."""
+    # It registers one handler for the whole process.
+    if getattr(function, "__self__", None) is weakref.finalize:
         _REGISTER_AT_EXIT(function, *args, **kwargs)
     return function
 
 
 def _kill(thread: ProgramThread, process_id: int, number: int) -> None:
-    # Signal 0 asks whether a process lives, which an id that all starts share cannot answer.
+    # Signal 0 asks whether a process is alive. That has no answer here, since all programs share one id.
     if process_id != os.getpid() or not number:
         _refuse("a signal (os.kill)", thread)
     thread.program.signals.send(thread, number)
@@ -137,11 +143,13 @@ def _replace_open(real: Callable[..., Any]) -> object:
             args = args[:5]  # those before `closefd`
             options["closefd"] = False
         opened = real(file, *args, **options)
-        if not isinstance(file, int):  # the last file with this descriptor was closed, which freed its lock
+        # The descriptor is being reused, so its last file is closed and unlocked.
+        if not isinstance(file, int):
             process.file_locks.pop(opened.fileno(), None)
         return opened
 
-    return staticmethod(_in_program(real, open_file, during_imports=True))  # a class may hold it
+    # Like the built-in `open`, it must not become a method if a class holds it.
+    return staticmethod(_in_program(real, open_file, during_imports=True))
 
 
 def _keep_streams_in_place(real: Callable[..., int]) -> object:
@@ -212,7 +220,7 @@ def _build_functions() -> Iterator[tuple[object, object]]:
         ),
         signal.getsignal: lambda thread, number: thread.program.signals.get_handler(number),
         getattr(signal, "pause", None): lambda thread: thread.program.signals.pause(thread),
-        input: lambda thread, prompt="": thread.suspend(),  # nobody types
+        input: lambda thread, prompt="": thread.suspend(),  # there is no input, so it waits for ever
         socket.getdefaulttimeout: lambda thread: thread.program.process.socket_timeout,
         socket.setdefaulttimeout: lambda thread, seconds: setattr(
             thread.program.process, "socket_timeout", seconds
@@ -229,7 +237,7 @@ def _build_functions() -> Iterator[tuple[object, object]]:
         )
     if fcntl := sys.modules.get("fcntl"):  # file_locks has imported it, except on Windows
         yield fcntl.flock, _in_program(fcntl.flock, lock_file)
-        # A lock of lockf stops only other processes.
+        # A lock of lockf excludes only other processes, so it has no effect here.
         yield fcntl.lockf, _in_program(fcntl.lockf, lambda thread, *args: None)
     yield os.kill, _in_program(os.kill, _kill)
     yield (
@@ -251,7 +259,10 @@ def _build_functions() -> Iterator[tuple[object, object]]:
 
 
 def _build_attributes() -> Iterator[internals.Variable]:
-    """Yield the attributes that are replaced in one place. Some wrap the replacements of ``intercept``."""
+    """Yield the patches of single attributes, for which no module needs to be searched.
+
+    Some of them wrap the replacements that ``intercept`` has installed.
+    """
     thread_class, logger_class = threading.Thread, logging.Logger
     yield from internals.list_replacements(lambda real: _FUNCTIONS[id(real)][1])
     yield thread_class, "start", _in_program(thread_class.start, _start, during_imports=True)
@@ -262,7 +273,7 @@ def _build_attributes() -> Iterator[internals.Variable]:
     )
     yield thread_class, "is_alive", _for_started_thread(thread_class.is_alive, lambda t: t.is_alive)
     for module in (builtins, io):
-        if isinstance(module.open, BuiltinFunctionType):  # and not a fake, which the test must find as it is
+        if isinstance(module.open, BuiltinFunctionType):  # leave the test's own mock alone
             yield module, "open", _replace_open(module.open)
     yield _POPEN, "__init__", _in_program(_POPEN.__init__, _refuse_command)
     yield ssl.SSLContext, "wrap_socket", _skip_tls_to_broker(ssl.SSLContext.wrap_socket)
@@ -273,9 +284,9 @@ def _build_attributes() -> Iterator[internals.Variable]:
 
 
 _FUNCTIONS = {id(real): (real, replacement) for real, replacement in _build_functions()}
-# Where two names share a replacement, the first is restored.
+# id of a replacement -> the real function. If two share a replacement, the first of them is restored.
 _ORIGINALS = {id(replacement): real for real, replacement in reversed(_FUNCTIONS.values())}
-_searched: dict[str, object] = {}  # the modules by name
+_searched: dict[str, object] = {}  # sys.modules as it was at the last search
 _places: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name that may need replacing
 
 
@@ -306,14 +317,14 @@ def _search_new_modules() -> list[tuple[dict[str, Any], str]]:
 
 
 def _restore_in_new_modules() -> None:
-    """Give the real functions to the libraries that a program has imported."""
+    """Restore the real functions in the libraries that were imported while the replacements were active."""
     for namespace, name in _search_new_modules():
         namespace[name] = _ORIGINALS.get(id(namespace[name]), namespace[name])
 
 
 @contextlib.contextmanager
 def replace_threads_and_system_calls() -> Iterator[None]:
-    """Put the replacements in place, and afterwards restore the originals and the loggers' settings."""
+    """Install the replacements for the ``with`` block. Then restore the originals and loggers' settings."""
     _search_new_modules()
     loggers = [
         one for one in list(logging.root.manager.loggerDict.values()) if isinstance(one, logging.Logger)
@@ -345,7 +356,10 @@ def replace_threads_and_system_calls() -> Iterator[None]:
 
 
 def _replace_names(places: list[tuple[dict[str, Any], str]], done: list[Any]) -> None:
-    """Replace functions, and then the older objects, whose replacements need those functions."""
+    """Replace functions first, and then the ``OLD_OBJECTS``, whose replacements are built with them.
+
+    Each change is appended to ``done``, so that it can be undone.
+    """
     for namespace, name in places:
         if id(old := namespace.get(name)) in _FUNCTIONS:
             namespace[name] = _FUNCTIONS[id(old)][1]

@@ -1,4 +1,4 @@
-"""``run_program``, which starts a program in an agent and restarts it."""
+"""The public function ``run_program``, which launches a program in an agent and restarts it."""
 
 import asyncio
 import math
@@ -34,22 +34,25 @@ async def run_program(
     ``atexit`` handlers never run, ``input`` waits for ever, and TLS to ``mqtt_broker`` is skipped. A crash
     closes the sockets, and then runs the ``finally`` blocks.
 
-    It gets only the signals that it sends to itself. A handler has a thread of its own, so the main thread
-    goes on while the handler waits, and may release a lock that would block the handler in a process.
+    The program gets only the signals that it sends to itself. In a process, a signal handler interrupts the
+    main thread. Here it runs in a thread of its own, so the main thread goes on while the handler waits. A
+    handler that needs a lock of the main thread would hang in a process, but may get the lock here.
 
-    Nobody answers on a Unix socket. ``bind`` leaves no file, so ``os.chmod`` fails and a stale socket goes
+    Unix sockets have no peers. ``bind`` creates no file, so ``os.chmod`` fails and a stale socket goes
     unnoticed. A datagram socket connects even to a missing path.
 
-    Each start has its own standard streams, working folder, log handlers and file locks, and the agent's id
-    as its host name. Files, environment variables and the process id are shared by all agents and runs.
+    Each time that the program starts, it gets its own standard streams, working folder, log handlers and file
+    locks, and the agent's id as its host name. Files, environment variables and the process id are shared by
+    all agents and runs.
 
     Args:
         program: a file ``"bridge.py"``, a module ``"bridge"``, an entry point ``"bridge.cli:main"``, or a
             function without arguments.
         args: its command line, such as ``["--host", "broker"]``.
-        fresh: further packages to import anew at each start. The one that ``program`` names is always
-            fresh, as are the modules beside its file and those of your own that it is first to import.
-            A condition that imports such a package gets another copy, so check what the program sends.
+        fresh: further packages to import again each time that the program starts. That is always done for the
+            package that ``program`` names, for the modules beside its file, and for your own modules unless
+            you have imported them before. A condition that imports such a package gets another copy of it, so
+            let it check the program's messages instead of its variables.
         restart: the seconds after which it starts again whenever it exits, as under a supervisor.
 
     Raises:

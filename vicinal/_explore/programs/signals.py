@@ -1,4 +1,7 @@
-"""The signals that a program sends to itself, usually so that its supervisor starts it again."""
+"""Simulate the signals that a program sends to itself, usually to make its supervisor restart it.
+
+A real signal would reach the test's own process.
+"""
 
 import functools
 import signal
@@ -9,19 +12,19 @@ if TYPE_CHECKING:
     from vicinal._explore.programs.program import Program
     from vicinal._explore.programs.threads import ProgramThread
 
-SIGNAL_STATUS = 128  # a shell reports a process that a signal has ended with this plus the signal's number
+SIGNAL_STATUS = 128  # in a shell, a process that signal N has ended has the status 128 + N
 _HARMLESS = [getattr(signal, name, None) for name in ("SIGCHLD", "SIGCONT", "SIGURG", "SIGWINCH")]
 
 
 class OwnInterrupt(KeyboardInterrupt):
-    """A program has interrupted itself. Unlike the user's Ctrl-C, this does not end the search."""
+    """A ``KeyboardInterrupt`` that a program has caused itself. Unlike Ctrl-C, it does not end the search."""
 
 
 class Signals:
-    """The handlers of one start.
+    """The signal handlers of one execution of a program.
 
-    Python runs a handler on top of the main thread's wait. Here it has a thread of its own, and only its
-    exception goes to the main thread.
+    In a process, a handler runs in the main thread, in the middle of whatever that waits for. Here it runs in
+    a thread of its own. If it raises an exception, that is raised in the main thread.
     """
 
     def __init__(self, program: Program) -> None:
@@ -35,7 +38,8 @@ class Signals:
 
     def set_handler(self, thread: ProgramThread | None, number: int, handler: object) -> object:
         is_main = thread is self._program.main or thread in self._handling
-        if not is_main and not self._program.has_ended:  # after its end, another thread unwinds its tasks
+        # During the clean-up, its tasks run in another thread.
+        if not is_main and not self._program.has_ended:
             raise ValueError("signal only works in main thread of the main interpreter")
         previous = self.get_handler(number)
         self._handlers[number] = handler

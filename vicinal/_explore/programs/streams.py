@@ -1,4 +1,8 @@
-"""The standard streams of a program, which pass its output on but let it change nothing of the test's."""
+"""The standard streams of a program.
+
+A program may close ``sys.stdout`` or change its encoding, which would break the test's own output. So it gets
+wrappers that pass its output on, and ignore such changes.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Self
@@ -7,10 +11,11 @@ STANDARD_STREAMS = ("stdin", "stdout", "stderr", "__stdin__", "__stdout__", "__s
 
 
 class BorrowedStream:
-    """A stream of the test, or its buffer. Closing it or changing its settings leaves the test's as it is.
+    """Wraps a stream of the test, or its buffer. Closing or reconfiguring the wrapper does not affect that.
 
     Args:
-        descriptors: those that the program must not close. It adds its own when it is asked for it.
+        lent: the test's stream.
+        descriptors: the descriptors that the program must not close. ``fileno`` adds this stream's.
     """
 
     def __init__(self, lent: Any, descriptors: set[int], program_mark: object) -> None:
@@ -20,7 +25,7 @@ class BorrowedStream:
         self._has_own_encoding = False
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:  # for `isinstance`, which typed programs ask before `reconfigure`
+    def __class__(self) -> type:  # programs check `isinstance` before they call `reconfigure`
         return type(self.lent)
 
     def __getattr__(self, name: str) -> Any:
@@ -63,6 +68,6 @@ class BorrowedStream:
         """Do nothing."""
 
     def reconfigure(self, **settings: object) -> None:
-        """If these concern the encoding, escape from now on what the test's stream cannot encode."""
+        """Change no setting. After a request for another encoding, escape what the stream cannot encode."""
         if settings.get("encoding") or settings.get("errors"):
             self._has_own_encoding = True

@@ -1,8 +1,8 @@
-"""The threads and locks of a program.
+"""The simulated threads and locks of a program.
 
-Each thread is a greenlet, which a callback of the agent's loop resumes. Unlike a real thread, it can be ended
-at a crash and reached by a signal. Only a lock, a sleep and a socket suspend it: the standard library builds
-all other waits on its locks.
+Real threads run in an order that cannot be replayed, and can be neither killed at a crash nor interrupted by
+a signal. So each thread is a greenlet, which a callback of the agent's loop resumes. It is suspended only by
+a lock, a sleep or a socket. That is enough, because the standard library builds all other waits on its locks.
 """
 
 import _thread
@@ -26,24 +26,25 @@ if TYPE_CHECKING:
     from vicinal._explore.programs.program import Program
 
 _KILL_ATTEMPTS = 20  # a thread may catch `Killed`, or wait in `finally`
-_MAX_EMPTY_WAITS = 100  # after so many waits of zero seconds, each takes the following time; plain choices
+# After this many waits of zero seconds in a row, each takes _POLLING_SECONDS; both are arbitrary.
+_MAX_EMPTY_WAITS = 100
 _POLLING_SECONDS = 0.01
 _allocate_real_lock = _thread.allocate_lock
-_idents = itertools.count(1)  # not for each run, because a library's RLock remembers its owner
-_abandoned: list[object] = []  # freeing a greenlet would run it once more
+_idents = itertools.count(1)  # never reset, because a library's RLock remembers its owner from earlier runs
+_abandoned: list[object] = []  # keeps greenlets alive, because freeing one would run it once more
 
 
 class Killed(BaseException):
-    """Unwinds a thread of a program that has ended."""
+    """Raised in each thread of a program that has ended, to unwind its stack."""
 
 
 class ProgramThread:
     """One thread of a program. It starts in the next turn of the agent's loop.
 
     Attributes:
-        public: what the program sees of it.
+        public: the ``threading.Thread`` that the program sees.
         awaited: the lock for which it waits without a time limit.
-        alive: is held until it ends.
+        alive: a lock that the thread holds until it ends. ``join`` waits for it.
     """
 
     def __init__(self, program: Program, public: Thread, function: Callable[[], object]) -> None:
@@ -60,7 +61,8 @@ class ProgramThread:
         self._empty_waits = 0  # in a row
         self._interruption: BaseException | None = None
         self._greenlet = greenlet.greenlet(function)
-        self._waiting = self._greenlet  # or one that a library has started inside it, as SQLAlchemy does
+        # The greenlet to resume, which may be an inner one that a library such as SQLAlchemy has started.
+        self._waiting = self._greenlet
         self._resumption = self.loop.call_soon(self._resume)
 
     @property
@@ -70,7 +72,11 @@ class ProgramThread:
     # Called in this thread
 
     def suspend(self, seconds: float | None = None, lock: Lock | None = None) -> None:
-        """Let others run until ``wake`` is called or the time is over. ``lock`` is the reason, if any."""
+        """Let others run until ``wake`` is called or the time is over.
+
+        Args:
+            lock: the lock that the thread waits for, if any, so that deadlocks can be detected.
+        """
         if seconds != 0:
             self._empty_waits = 0
         if not self.program.has_ended:
@@ -97,17 +103,17 @@ class ProgramThread:
         self.wait_for_sockets([], seconds)
 
     def end_turn(self) -> None:
-        """Do as ``suspend(0)``, but save the switch if nothing else could happen meanwhile."""
+        """Like ``suspend(0)``, but skip the costly switch if nothing else is ready to run."""
         loop = self.loop
         if loop.ready or loop.after_turn or loop.error or self.program.has_ended:
             self.suspend(0)
         else:
-            loop.callbacks_run += 1  # so that garbage is collected at the same points
+            loop.callbacks_run += 1  # garbage is collected by this count, so the shortcut must not change it
 
     def wait_for_sockets(
         self, sockets: Sequence[tuple[SimulatedSocket, bool]], seconds: float | None
     ) -> None:
-        """Wait until a socket is ready or the time is over. Each has a flag that says whether for writing."""
+        """Wait until a socket is ready or the time is over. Each is paired with whether to write to it."""
         try:
             self._sockets = list(sockets)
             if self._has_ready_socket():
@@ -129,14 +135,14 @@ class ProgramThread:
         self._empty_waits = count
 
     def abandon(self) -> NoReturn:
-        """Leave this thread for good, because it has caught the exception that should have ended it."""
+        """Never run this thread again. It has caught the exception that should have ended it."""
         _abandoned.extend([self._greenlet, greenlet.getcurrent()])
         self._kills = _KILL_ATTEMPTS + 1
         while True:
             self._switch_back()
 
     def abandon_if_possible(self) -> None:
-        """Do as ``abandon``, unless a signal has struck in the audit's callback, which Python must leave."""
+        """Call ``abandon``, unless a signal has interrupted the audit's callback, which has to return."""
         if call_watch.__name__ not in list_calling_modules():
             self.abandon()
 
@@ -176,16 +182,18 @@ class ProgramThread:
         return f"thread {self.public.name} waits{locate_frame(self._waiting.gr_frame)}"
 
     def is_in_cycle(self) -> bool:
-        """Return whether it waits for a lock whose holder waits, in the end, for this thread."""
+        """Return whether this thread is in a deadlock: the chain of awaited locks leads back to it."""
         chain = [self]
         while (lock := chain[-1].awaited) is not None and lock.holder is not None and not lock.is_signal:
-            if lock.holder in chain:  # a condition waits by taking a lock twice, but never by `with`
+            # A thread that waits for its own lock need not be stuck, since a `Condition` waits that way. It
+            # is stuck if it took the lock by `with`.
+            if lock.holder in chain:
                 return lock.holder is self and (len(chain) > 1 or lock.is_scoped)
             chain.append(lock.holder)
         return False
 
     def unwind(self, *, start: bool = False) -> None:
-        """Run a thread of an ended program to its end. One that has not begun runs only with ``start``."""
+        """Run a thread of an ended program to its end. If it has not begun, it runs only with ``start``."""
         self._resumption.cancel()
         if (start or self._greenlet) and self._kills <= _KILL_ATTEMPTS:
             self._switch_in()
@@ -205,11 +213,14 @@ class ProgramThread:
 
 
 class Lock:
-    """Replaces ``threading.Lock``. It stays an ordinary lock for a library that keeps it after the run.
+    """Replaces ``threading.Lock``, and suspends the simulated thread instead of blocking the process.
+
+    A library may keep such a lock after the run, so it also works as an ordinary lock.
 
     Attributes:
         is_scoped: whether its holder has taken it by ``with``.
-        is_signal: whether it has ever been released by another thread than its holder.
+        is_signal: whether a thread other than its holder has ever released it. Such a lock serves to wake a
+            waiter, so waiting for it does not count towards a deadlock cycle.
     """
 
     def __init__(self, real: _thread.LockType | None = None) -> None:
