@@ -1,4 +1,8 @@
-"""The JSON form of a graph's attributes. Unlike an input, an attribute is never refused: nobody may need it.
+"""Store the attributes of a graph's nodes and edges as JSON.
+
+Graphs often carry attributes that no agent needs, such as shapes for drawing. So unlike an input, an
+attribute that cannot be stored does not stop the run. It becomes a ``LeftOutAttribute``, which raises when it
+is used.
 
 What JSON cannot hold is stored as ``{TAG: [kind, content]}``.
 """
@@ -10,12 +14,15 @@ from typing import Any, NoReturn
 import numpy as np
 
 TAG = "vicinal:attribute"
-ADVICE = "vicinal:advice"  # the key of a text that ends the error of a left-out attribute
+ADVICE = "vicinal:advice"  # the key of the advice that is appended to the error of a left-out attribute
 _MAX_JSON_INTEGER = 2**63  # some readers of JSON take no larger integers
 
 
 class LeftOutAttribute:
-    """Stands for an attribute that agents do not get, which ``.get(name, default)`` would otherwise hide."""
+    """Replaces an attribute that agents do not get, and raises ``TypeError`` on any use.
+
+    If the attribute were simply missing, ``.get(name, default)`` would silently return the default.
+    """
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
@@ -48,7 +55,7 @@ _BUILDERS: dict[str, Callable[[Any], Any]] = {
 
 
 def leave_out(name: object, reason: str, advice: str = "") -> dict[str, Any]:
-    """Return the JSON form of a ``LeftOutAttribute``. ``reason`` continues a sentence about it.
+    """Return the JSON form of a ``LeftOutAttribute``. ``reason`` follows "the graph's attribute NAME".
 
     Stored sweeps and states have a digest of the reason, so a release may reword only the ``advice``.
     """

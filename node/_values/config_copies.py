@@ -1,4 +1,4 @@
-"""Copy an agent's configuration, as happens twice for each agent that starts a user's function."""
+"""Copy an agent's configuration quickly. That is done twice for each agent that runs a user's function."""
 
 import functools
 from collections.abc import Callable
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def copy_config(config: AgentConfig, **changes: Any) -> AgentConfig:
-    """Do as ``dataclasses.replace``, whose call of a frozen class's constructor is slow."""
+    """Like ``dataclasses.replace``, but without the slow call of a frozen class's constructor."""
     kind: type = type(config)
     if kind.__base__ is not object:  # a subclass may have a constructor of its own
         return replace(config, **changes)

@@ -1,4 +1,7 @@
-"""The few values that arrive as another type, because they cannot be rebuilt. All others are refused."""
+"""Convert the few values that cannot be rebuilt as their own type, but have a close substitute.
+
+For example, a subclass of ``str`` arrives as a ``str``. Any other value that cannot be rebuilt is refused.
+"""
 
 import os
 from collections import UserString
@@ -16,7 +19,8 @@ from vicinal.node._user_code.own_classes import is_own_class
 from vicinal.node._user_code.records import is_record, read_record
 from vicinal.node._values.standard_types import UnsupportedValue, to_standard_zone
 
-# Each function gives the value itself as the base type, whatever a subclass makes of `str` or `int`.
+# Base type -> a function that converts to it. Those for scalars bypass a subclass's own `__str__` or
+# `__int__`.
 _BASES: dict[type, Any] = {
     str: str.__str__,
     int: int.__int__,
@@ -38,10 +42,10 @@ _EXPECTED = (
 
 
 def convert(value: Any, *, is_result: bool) -> Any:
-    """Return what arrives for a value whose type does not travel, or raise ``UnsupportedValue``.
+    """Return the substitute for a value whose type cannot be rebuilt, or raise ``UnsupportedValue``.
 
     Args:
-        is_result: whether the value is returned, or is a final state. Those may hold any dataclass or enum.
+        is_result: whether the value is a return value or a final state. Those may hold any dataclass or enum.
     """
     cls: Any = type(value)
     if isinstance(value, type):
@@ -94,7 +98,7 @@ def dump_model(model: Any, advice: str) -> Any:
 
 
 def advise_on_class(cls: type) -> str:
-    """Return how the instances of a class that the receiver cannot name would keep it."""
+    """Return advice on how to make a class known to the receiver, so that its instances keep it."""
     if is_own_class(cls):
         return f"to keep its class, define {cls.__name__} at the top level of your file"
     return f"to keep its class, call vicinal.message({cls.__name__}) at the top level of your file"

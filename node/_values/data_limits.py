@@ -1,4 +1,10 @@
-"""Refuse a node, input or result that could not be stored, before anything copies it."""
+"""Refuse a node, input or result that is too large or too deep to store, before anything copies it.
+
+A value can be small in memory and huge when encoded, because an encoding repeats a shared part wherever it
+occurs. If shared parts hold shared parts, as in a history of events with two parents each, the size
+*multiplies* from level to level, and encoding would never finish. So the entries are counted first, in a walk
+that visits each part once.
+"""
 
 import sys
 from collections.abc import Collection
@@ -15,28 +21,30 @@ from vicinal.node._values.typed_json import stays_array
 # The entries of all containers and instances in one input or result. Arrays do not count. More would take
 # tens of gigabytes.
 MAX_DATA_ENTRIES = 500_000_000
-# The entries of a value whose shared parts multiply from level to level, as events with two parents do. A few
-# more levels would make it endless, so it gets only what can be copied within a second.
+# The limit for a value that multiplies. A few more levels would make its encoding endless, so it may have
+# only as many entries as can be copied within a second.
 MAX_MULTIPLIED_ENTRIES = 500_000
-# The same for an input, a result or a state with instances, which are slower to report than to send.
+# The same limit for an input, a result or a state with instances, which are slower to report than to send.
 MAX_MULTIPLIED_INSTANCE_ENTRIES = 100_000
-# Such a value has this many levels that multiply, which is more than a shared grid of shared rows has.
+# A value counts as multiplying if at least this many of its levels multiply. A grid of shared rows has fewer.
 _MULTIPLYING_LEVELS = 5
-# And it has this many entries for each one in memory, unlike a tree whose leaves share a table.
+# It must also have this many entries for each one in memory. A tree whose leaves share a table has fewer.
 _MULTIPLYING_FACTOR = 200
-# A level multiplies if it consists of repeats to this share, and is this much larger than its largest part.
+# A level multiplies if at least this share of its entries are repeats, and it is larger than its largest part
+# by this factor.
 _REPEATED_SHARE = 0.9
 _LEVEL_GROWTH = 1.25
 # The levels of a result. Copying takes two frames for each, and Python allows 1,000 frames.
 MAX_DATA_DEPTH = 480
-# The levels of an input or the rules in a scenario, of which pydantic validates no more.
+# The levels of an input or of the rules in a scenario. pydantic validates no deeper data.
 MAX_INPUT_DEPTH = 256
 TOO_DEEP = "contains itself or is nested too deeply; expected flatter data"
 _TOO_OFTEN_SHARED = (
     "has too many entries, as its shared parts hold shared parts and each is copied wherever it occurs; "
     "expected each part once, and ids in place of the links to it"
 )
-# What a set or an instance counts for beside its parts. Its tag takes at least as many bytes in any encoding.
+# The entries that a set or an instance adds to its parts. Its tag takes at least this many bytes in any
+# encoding.
 _TAG_ENTRIES = 12
 _PACKED_TUPLE_LEVELS = 2
 _PACKED_INSTANCE_LEVELS = 3
@@ -58,7 +66,7 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
     """Return the end of a sentence that says which limit a value exceeds, or None.
 
     Args:
-        door: where the value goes. Without one it is not taken apart, so only built-in containers count.
+        door: what the value is encoded for. Without this, only built-in containers are counted.
     """
     try:
         entries = _count_entries(value, door, MAX_INPUT_DEPTH if door == "input" else depth)
@@ -77,7 +85,7 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
 
 
 def count_encoded_entries(value: object, door: Door) -> int:
-    """Return the entries that the encoder would visit. Each takes a byte.
+    """Return the number of entries that the encoder would visit. Each takes at least a byte.
 
     Raises:
         RecursionError, MultiplyingParts: for a value that is too deep, or too often shared.
@@ -121,7 +129,7 @@ def _count_entries(value: object, door: Door | None, depth: int, *, is_encoded: 
 
 @dataclass
 class _EntryCounter:
-    """Counts a shared part wherever it occurs, as an encoding would repeat it, but visits it only once.
+    """Counts the entries of a value as an encoding would repeat them, but visits each shared part only once.
 
     Attributes:
         expands_lazy_values: whether ranges and views count with their length, although they take no memory.
@@ -130,8 +138,9 @@ class _EntryCounter:
     door: Door | None
     expands_lazy_values: bool
     _counts: dict[int, int] = field(default_factory=dict)
-    _opened: list[object] = field(default_factory=list)  # it keeps the ids of temporary parts in use
-    _repeats: int = 0  # the entries of the parts that had been met before
+    # Keeps temporary parts alive, so that their ids are not reused.
+    _opened: list[object] = field(default_factory=list)
+    _repeats: int = 0  # the entries of the parts that were seen again
     _multiplying_levels: dict[int, int] = field(default_factory=dict)
 
     def count(self, value: Any, depth: int) -> int:

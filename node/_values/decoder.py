@@ -10,12 +10,12 @@ from vicinal.node._values.instances import UnreadableInstance, is_hashable, rebu
 from vicinal.node._values.standard_types import require_type
 from vicinal.node._values.tags import BODY_TAG, KEYS_TAG, LIST_TAG, SCALAR_TYPES, TAGS, are_scalars, is_tagged
 
-type Build = Callable[..., Any]  # returns a value, given the parts of ``take_apart``
+type Build = Callable[..., Any]  # rebuilds a value from the parts that ``take_apart`` returns
 _FEW_ITEMS = 8  # up to about so many, a loop is faster than testing all their types at once
 
 
 def decode(encoded: Any, build: Build = rebuild) -> Any:
-    """Return the value for an encoding, or raise ``UnreadableInstance``. It may come from anybody."""
+    """Return the value for an encoding, or raise ``UnreadableInstance``. The encoding is not trusted."""
     kind = type(encoded)
     if kind is tuple:
         if encoded and type(encoded[0]) is str and encoded[0] in TAGS:
@@ -46,7 +46,7 @@ def _decode_tagged(encoded: tuple[Any, ...], build: Build) -> Any:
             return build(*_decode_each(encoded[1:], build))
         if tag == KEYS_TAG:
             _, keys, values, is_nested = encoded
-            if is_nested or not is_hashable(values):  # only what is immutable has a hash
+            if is_nested or not is_hashable(values):  # hashable values are immutable, and need no copy
                 keys = _decode_each(keys, build)
                 values = _decode_each(values, build)
             return dict(zip(keys, values))  # noqa: B905 (slow)
@@ -61,19 +61,19 @@ def _decode_tagged(encoded: tuple[Any, ...], build: Build) -> Any:
 
 
 def decode_body(body: Any) -> Any:
-    """Do as ``decode`` for a body in rounds, but share an immutable one that has no tags."""
+    """Like ``decode``, for a message body in rounds. An immutable body without tags is not copied."""
     if is_tagged(body):
         return decode_flat_list(body) if body[0] == LIST_TAG else _decode_tagged(body, rebuild)
     return body if type(body) is tuple and is_hashable(body) else decode(body)
 
 
 def decode_if_tagged(body: Any) -> Any:
-    """Do as ``decode_body`` for a reader that needs no copy."""
+    """Like ``decode_body``, for a reader that needs no copy."""
     return decode_body(body) if is_tagged(body) else body
 
 
 def decode_flat_list(body: tuple[Any, ...]) -> list[Any]:
-    """Do as ``decode`` for a list of immutable items, but faster."""
+    """Like ``decode``, but faster, for a list of immutable items."""
     items = [*body]
     del items[0]
     return items

@@ -1,9 +1,11 @@
-"""Tell the infinity that an algorithm means from the one that it has diverged to.
+"""Tell an intended infinity from one that comes from divergence.
 
-An agent may send and return infinity, except just after it has sent or received a huge float, or once NumPy
-has overflowed or divided by zero in its code. This misses an overflow outside NumPy that no message
-foreshadows, one under the agent's own ``np.errstate``, and one before the agent resumed from a snapshot or a
-store.
+Infinity is a valid value, as for the distance to an unreachable node, so it cannot simply be refused. But a
+run that has overflowed must not pass. So an agent may send and return infinity, except just after it has sent
+or received a huge float, or once NumPy has overflowed or divided by zero in its code.
+
+This misses an overflow outside NumPy that no huge float in a message precedes, one under the agent's own
+``np.errstate``, and one before the agent resumed from a snapshot or a store.
 """
 
 import contextvars
@@ -19,8 +21,8 @@ from numpy import ndarray
 from vicinal.broker import codec
 from vicinal.node._user_code.classes import IN_AGENT
 
-# A float counts as huge above this, by its size in bytes. Its cube, or for float16 its square, is about
-# to overflow.
+# The limit above which a float counts as huge, for each size in bytes. The cube of such a float, or for
+# float16 its square, is close to overflowing.
 HUGE_FLOAT = 1e100
 _HUGE = {8: HUGE_FLOAT, 4: 1e12, 2: 200.0}
 
@@ -47,8 +49,8 @@ def _list_huge_floats(values: Any) -> Iterator[float]:
 class _NumpyLog:
     """The latest error that NumPy has reported in an agent's context.
 
-    NumPy keeps this object where the garbage collector cannot see it. If it referred to that context, nothing
-    of the agent would ever be freed.
+    This object must not refer to that context. NumPy holds it where the garbage collector cannot see it, so
+    the cycle would keep the agent's memory for ever.
     """
 
     def __init__(self) -> None:
@@ -74,7 +76,7 @@ class DivergenceGuard:
         self._log = _NumpyLog()
         watched = [name for name in ("over", "divide") if self._log.modes[name] in ("warn", "ignore")]
         settings: dict[str, Any] = {}
-        if np.geterrcall() is None:  # a handler of the user's stays
+        if np.geterrcall() is None:  # do not replace a handler that the user has installed
             settings = {"call": self._log, **dict.fromkeys(watched, "log")}
         self.run: Callable[..., Any] = contextvars.copy_context().run
         self.run(IN_AGENT.set, True)

@@ -1,7 +1,10 @@
-"""Put any value into the tuples, dicts, scalars and arrays that MessagePack carries, with ``tags``.
+"""Encode any value as the tuples, dicts, scalars and arrays that MessagePack can carry.
 
-A value is walked once. That walk also learns what its callers would otherwise walk it again for: its size,
-its large floats, and whether a receiver must copy it. Every message passes here, so usual types come first.
+Other types are marked with tags, which ``tags.py`` describes.
+
+Every message passes through here, so speed matters. Common types are tested first, and a value is walked only
+once. That walk also collects what callers need to know: its size, its large floats, and whether a receiver
+must copy it.
 """
 
 from collections.abc import Collection
@@ -31,35 +34,42 @@ from vicinal.node._values.sent_floats import ORDINARY_LIMIT, is_ordinary
 from vicinal.node._values.standard_types import UnsupportedValue, sort_members
 from vicinal.node._values.tags import BODY_TAG, KEYS_TAG, LIST_TAG, SCALAR_TYPES, TAGS, are_scalars
 
-# Text and arrays are quick to encode, so they pass up to the largest message of any run. ``broker.codec``
-# then states the exact size, and the limit that it needs.
+# Strings and arrays are quick to encode, so they are refused here only beyond the largest message that any
+# run allows. Below that, ``broker.codec`` refuses them, and can state the exact size and the limit that they
+# need.
 _LARGEST_MESSAGE = codec.MAX_MESSAGE_MIB * codec.SIZE_LIMIT
-# A level of a value takes at most two of its encoding, so this is well within ``codec.NEST_LIMIT``.
+# One level of a value takes at most two in its encoding, so this is well within ``codec.NEST_LIMIT``.
 _ORDINARY_DEPTH = 24
 _SHORT_TEXT = 32  # shorter text has a header of one byte
 _MAX_TAG_BYTES = 24  # of one tag with its headers, apart from the names in it
-# Instances and sets are slow to encode, so a value with this many bytes of tags is counted before it goes on.
+# Instances and sets are slow to encode. After this many bytes of tags, stop and count the value's entries
+# first.
 _TAG_BYTES_BEFORE_COUNTING = 1 << 20
 _NUMBER_TYPES = frozenset({float, int, bool})
 _are_texts = frozenset({str, bytes}).issuperset
 
 
 class _MustCount(Exception):
-    """A value has many instances or nested sets. If they are shared, its encoding might never end."""
+    """Interrupts the encoding of a value with many instances or nested sets, so that it is counted first.
+
+    If those parts are shared, the encoding might never end.
+    """
 
 
 class Encoder:
     """Encodes one value after another. Changing a value afterwards does not change its encoding.
 
     Args:
-        wire: the format that the values must fit. One that is far too large is refused before it is expanded:
-            parts may be shared, so ``[[0.5] * 50_000] * 50_000`` is small in memory. Without a format, the
-            encoding is for use at once: it shares the value's arrays, which the attributes do not describe.
+        wire: the format that the values must fit. A value that is far too large is refused before it is
+            expanded; ``[[0.5] * 50_000] * 50_000`` is small only in memory. Without a format, use the
+            encoding at once: it shares the value's arrays, and the attributes below ignore their size and
+            entries.
     Attributes:
         size: the bytes of the latest value in MessagePack, without its tags.
         tag_bytes: a bound on the bytes of its tags.
         mutable_parts: the number of its arrays and dicts, and of the parts that were tagged or converted.
-        large_parts: its floats and arrays that are not ``is_ordinary``, so also those with NaN or infinity.
+        large_parts: its floats and arrays for which ``sent_floats.is_ordinary`` is False, because they are
+            huge, infinite or NaN.
         is_ordinary: whether it has no such part, and nothing else that ``broker.codec`` would have to check.
     """
 
@@ -77,7 +87,7 @@ class Encoder:
         """Return the form of a value that ``decode`` undoes.
 
         Raises:
-            TypeError: naming a part that cannot travel, and its place.
+            TypeError: naming a part that cannot be encoded, and its path in the value.
             ValueError: if the value contains itself, or is far too large.
         """
         self.size = self.tag_bytes = self.mutable_parts = self._entries = 0
@@ -118,7 +128,7 @@ class Encoder:
             raise self._refuse_size()
 
     def mark_body(self, encoded: Any) -> Any:
-        """Return the latest encoding as it travels in rounds, with ``BODY_TAG`` if it needs that."""
+        """Return the latest encoding as a message body for rounds, with ``BODY_TAG`` if it needs that."""
         if not self.tag_bytes:
             return encoded
         tag = encoded[0] if type(encoded) is tuple and type(encoded[0]) is str else None
@@ -197,7 +207,7 @@ class Encoder:
         return tuple(encoded)
 
     def _take_numbers(self, items: Collection[Any]) -> bool:
-        """Count many items without a loop in Python, if they are ordinary numbers or tuples of those."""
+        """If the items are ordinary numbers or tuples of those, add their size quickly and return True."""
         numbers = items
         kinds = set(map(type, items))
         row_entries = 0
@@ -225,13 +235,13 @@ class Encoder:
             self.mutable_parts += 1
             return dict(zip(table, values))  # noqa: B905 (slow)
         keys = self._encode_keys(table, depth)
-        self.size -= measure_header(len(keys))  # its keys and its values share one
+        self.size -= measure_header(len(keys))  # in MessagePack, a dict has one header for both
         is_nested = self.tag_bytes > tag_bytes
         self._count_tag()
         return (KEYS_TAG, keys, values, is_nested)
 
     def _encode_keys(self, keys: Collection[Any], depth: int) -> tuple[Any, ...]:
-        """Do as ``_encode_each``, and refuse a key or a member of a set that would arrive without a hash."""
+        """Like ``_encode_each``, but refuse a key or a set's member that would arrive unhashable."""
         mutable_parts = self.mutable_parts
         encoded = self._encode_each(keys, depth)
         for key, form in zip(keys, encoded, strict=True) if self.mutable_parts > mutable_parts else ():
@@ -243,7 +253,7 @@ class Encoder:
         return encoded
 
     def _encode_parts(self, size: int, depth: int, name: str | None, content: Any, *details: Any) -> Any:
-        self.size = size  # an earlier attempt with other parts may have been given up
+        self.size = size  # discard the size of an earlier attempt that `encode_parts` has given up
         content = self._encode(content, depth + 1)
         if name is None:
             self.mutable_parts += 1
@@ -259,7 +269,8 @@ class Encoder:
     def _encode_detail(self, detail: Any, depth: int) -> Any:
         if type(detail) is not str:
             return self._encode(detail, depth + 1)
-        self.tag_bytes += _MAX_TAG_BYTES + 4 * len(detail)  # it describes the type, as the name does
+        # A string describes the type, so it counts as part of the tag.
+        self.tag_bytes += _MAX_TAG_BYTES + 4 * len(detail)
         return detail
 
     def _encode_array(self, array: Any) -> Any:
@@ -268,7 +279,8 @@ class Encoder:
             return array
         if self.size + array.nbytes > self._max_size:
             raise self._refuse_size()
-        # The order of a sum follows the layout, so a transposed array would give other bits than on the wire.
+        # NumPy sums in the order of the memory layout. So give the copy the layout that it would have on the
+        # wire, or a transposed array would be rounded differently in one process than in several.
         if array.dtype is FLOAT64 and array.ndim == 1:
             copy = array.copy()
             self.size += measure_vector(len(copy))
@@ -328,12 +340,12 @@ def advise_raising(wire: codec.WireFormat) -> str:
 
 
 def encode(value: Any, door: Door = "store") -> Any:
-    """Do as ``Encoder.encode``, without a limit on the size."""
+    """Like ``Encoder.encode``, without a limit on the size."""
     return Encoder(door).encode(value)
 
 
 def encode_snapshot(state: Any) -> Any:
-    """Return the form that ``decode_body`` undoes. A state that has none stays, and the driver skips it."""
+    """Encode a state for ``decode_body``. One that cannot be encoded is returned as it is, and not saved."""
     encoder = Encoder("store")
     try:
         return encoder.mark_body(encoder.encode(state))
@@ -342,7 +354,7 @@ def encode_snapshot(state: Any) -> Any:
 
 
 def copy_value(value: Any) -> Any:
-    """Return a value as another process would get it, or a deep copy of one that only a simulation takes."""
+    """Return a value as another process would get it. If it cannot be encoded, return a deep copy."""
     kind = type(value)
     if kind in SCALAR_TYPES or (kind is tuple and are_scalars(map(type, value))):
         return value

@@ -1,6 +1,7 @@
-"""Make the defaults of the fields that an arriving instance lacks.
+"""Create the default values of the fields that a received instance lacks.
 
-A user's factory may be a clock, so the audit of a simulation watches the calls of this module.
+A default factory is the user's code, and may read a clock. A simulation's audit, which looks for such calls,
+therefore also watches the calls that this module makes.
 """
 
 import copy

@@ -61,7 +61,7 @@ class GivenGraph:
         return frozen
 
     def _list_edges(self) -> list[tuple[str, str]]:
-        """Return the senders and receivers in the graph's order. Only the attributes have the self-loops."""
+        """Return the (sender, receiver) pairs in the graph's order. Only the attributes have self-loops."""
         edges = [(sender, receiver) for receiver, senders in self.senders.items() for sender in senders]
         edges += [(agent, agent) for agent, row in self.attributes.get("edges", {}).items() if agent in row]
         places = {agent: place for place, agent in enumerate(self.nodes)}

@@ -1,6 +1,7 @@
-"""The types of libraries that travel, beside the arrays of numbers that the codec knows.
+"""How to take apart and rebuild the types of NumPy, pandas, SciPy and networkx.
 
-A library is imported only to rebuild one of its values.
+Plain arrays of numbers are not here, because the codec carries them itself. A library is imported only to
+rebuild one of its values.
 """
 
 from typing import Any
@@ -19,12 +20,15 @@ _COMPLEX_TYPES: dict[np.dtype[Any], np.dtype[Any]] = {
     np.dtype("f4"): np.dtype("c8"),
     np.dtype("f8"): np.dtype("c16"),
 }
-EDITED_ENTRIES = "numpy.entries"  # stands for an input of which an override has replaced entries
+EDITED_ENTRIES = "numpy.entries"  # the type name of an input in which an override has replaced entries
 _GRAPH_TYPES = ("Graph", "DiGraph", "MultiGraph", "MultiDiGraph")
 
 
 def _read_array(array: Any) -> tuple[Any, ...]:
-    """Return the type, the shape and the entries of an array. The floats of complex numbers stay in sight."""
+    """Return the type, the shape and the entries of an array.
+
+    Complex numbers become pairs of floats, and not bytes, so that the checks for NaN and infinity see them.
+    """
     dtype = array.dtype
     if dtype.char in "gG" and dtype.itemsize > (8 if dtype.kind == "f" else 16):
         raise UnsupportedValue(array, f"{dtype.type.__name__} differs between machines; use 64 bits")
@@ -76,7 +80,7 @@ def _read_graph(graph: Any) -> list[Any]:
 
 
 def build_graph(content: list[Any]) -> Any:
-    """Return the networkx graph with a name of a class, attributes, nodes and edges."""
+    """Build a networkx graph from [the name of its class, its attributes, its nodes, its edges]."""
     import networkx as nx
 
     kind, attributes, nodes, edges = content
@@ -92,7 +96,7 @@ def _show_graph(graph: Any) -> dict[str, Any]:
 
 
 def has_only_positions(value: Any) -> bool:
-    """Return whether ``value[k]`` can mean nothing but the entry at that position."""
+    """Return whether ``value[k]`` is sure to mean position k, and not a label of a Series."""
     if not hasattr(value, "iloc") or value.index.dtype.kind not in "iuf":
         return True
     return list(value.index) == list(range(len(value)))

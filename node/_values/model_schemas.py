@@ -1,4 +1,7 @@
-"""Tell whether the dump of a pydantic model is more than a list of its fields."""
+"""Tell whether the dump of a pydantic model differs from its plain fields.
+
+A custom serializer may mask a secret. Sending the fields instead of the dump would then reveal it.
+"""
 
 import functools
 from typing import Any

@@ -1,4 +1,8 @@
-"""Show a user's code the nodes of its own graph. Everything else keeps using ids."""
+"""Translate between agents' ids and the nodes of the user's graph.
+
+Inside vicinal, an agent's id is always a string. The user's graph may have numbers or tuples as nodes, and
+the user's code should see those.
+"""
 
 from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
@@ -46,7 +50,7 @@ class Nodes:
         return {node: by_id[agent] for agent, node in self.by_id.items() if agent in by_id}
 
     def show_config(self, config: AgentConfig, **changes: Any) -> AgentConfig:
-        """Return a configuration with nodes for ids. A world is in no graph, and keeps its id."""
+        """Return a configuration with nodes in place of ids. A world has no node, and keeps its id."""
         senders = self.select(config.hears)
         return copy_config(
             config,

@@ -30,10 +30,10 @@ def refuse_oversize_measurement(name: str, value: Any, wire: WireFormat, *, may_
             f"record[{name!r}] has {count:,} entries, whose size exceeds the limit of {wire.size_limit} "
             f"bytes; record a number, such as a norm{advise_raising(wire) if may_be_long else ''}"
         )
-    # That count has judged by the first item, and the later ones may be far larger.
+    # `count` assumes that all items are like the first, but later ones may be far larger.
     if count > SHORT_ITEMS and isinstance(value, _SEQUENCES) and not _are_numbers(map(type, value)):
         try:
-            # Nothing is sent, so a conversion deserves no notice, and a refusal is left to the recorder.
+            # This only measures. So give no notice of a conversion, and leave a bad type to the recorder.
             with set_in_block(NOTIFY, ignore_notice), contextlib.suppress(TypeError):
                 Encoder("store", wire).encode(value)
         except ValueError:

@@ -12,14 +12,15 @@ from vicinal.node._values.nodes import Nodes
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
 
-# Sweeps and stores depend on attributes only if an agent has read some, because many graphs have a random
-# layout that nobody reads. These hold the reads in this process, and what to do before the next.
+# Many graphs have attributes that nobody reads, such as a random layout. A change in those must not
+# invalidate a sweep or a store, so attributes count only once an agent has read some. These tables hold the
+# number of reads in this process, and a function to call before the next read.
 READS = Counter[str]()  # by agent id
 BEFORE_NEXT_READ: dict[tuple[str, str], Callable[[], None]] = {}  # by launch and agent id
 
 
 class ConfigProperty[Value]:
-    """A cached property for protocol functions, which ``AgentConfig`` describes."""
+    """A cached property of ``AgentConfig`` that only protocol functions have, and mechanisms lack."""
 
     def __init__(self, compute: Callable[[Any], Value]) -> None:
         self._compute = compute

@@ -1,6 +1,7 @@
-"""The values of a Series or an Index, in a form that begins with the name of their kind.
+"""Encode the values of a pandas Series or Index as a tuple whose first item names their kind.
 
-In pandas, NaN is a gap and no sign of divergence. So no form holds it, and a mask says where it was.
+Messages must not hold NaN, which is a sign of divergence. But in pandas, NaN marks a missing value. So it is
+replaced by zero, and a mask says where it was.
 """
 
 from datetime import tzinfo
@@ -14,7 +15,7 @@ _FLOATS = (float, np.floating)
 
 
 def read_column(column: Any) -> tuple[Any, ...]:
-    """Return the form of a Series or an Index, or raise ``UnsupportedValue`` if it would not arrive equal."""
+    """Encode a Series or an Index, or raise ``UnsupportedValue`` if it would not arrive equal."""
     import pandas as pd
 
     dtype = column.dtype
@@ -64,7 +65,7 @@ def find_nans(values: Any) -> Any:
 
 
 def _read_arrow_column(array: Any) -> tuple[Any, ...]:
-    """Return the schema and the items. Arrow's own buffers would also hold what a slice has left out."""
+    """Return the schema and the items. Arrow's own buffers would also hold the data outside a slice."""
     import pyarrow as pa
 
     schema = pa.schema([("", array.dtype.pyarrow_dtype)]).serialize().to_pybytes()
@@ -73,7 +74,7 @@ def _read_arrow_column(array: Any) -> tuple[Any, ...]:
 
 
 def _require_equal_copy(column: Any, content: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Return the form of a column, once rebuilding it has given the same type and values."""
+    """Return ``content`` if it rebuilds the column's type and values, or raise ``UnsupportedValue``."""
     advice = f"pandas cannot rebuild its type {column.dtype}; convert it with astype(...)"
     try:
         copy = build_column(content)
@@ -120,7 +121,8 @@ def build_column(content: object) -> Any:
             return _build_arrow_column(schema, require_type(build_column(items), np.ndarray).tolist())
         case "text", list(items), str(storage), bool(has_na):
             return pd.array(items, pd.StringDtype(storage, pd.NA if has_na else np.nan))
-        case str(name), list(items) if "dateutil" not in name:  # which would name a file
+        # pandas would open the file that such a time zone names.
+        case str(name), list(items) if "dateutil" not in name:
             return pd.array(items, name)
     raise ValueError("expected the type and the values of a column")
 

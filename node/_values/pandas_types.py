@@ -1,4 +1,4 @@
-"""The types of pandas that travel. pandas is imported only when one of its values turns up."""
+"""How to take apart and rebuild the types of pandas. It is imported only when such a value occurs."""
 
 import contextlib
 import importlib
@@ -33,12 +33,13 @@ def _read_index(index: Any) -> tuple[Any, ...]:
 
 
 def _read_step(index: Any) -> object:
-    """Return the frequency of times as text. Text cannot state holidays or a ``DateOffset``, so those are
-    given by their class and its arguments.
+    """Return the frequency of a time index as a string, or None if it has none that can be rebuilt.
+
+    A string cannot express holidays or a ``DateOffset``, so those are given by their class and its arguments.
     """
     if index.dtype.kind not in "mM" or (step := getattr(index, "freq", None)) is None:
         return None
-    settings = {name: x for name, x in step.kwds.items() if name != "calendar"}  # the others imply it
+    settings = {name: x for name, x in step.kwds.items() if name != "calendar"}  # the other settings imply it
     forms: list[object] = [index.freqstr]
     if all(isinstance(x, int | float | str | tuple | timedelta | None) for x in settings.values()):
         forms.append((type(step).__name__, step.n, step.normalize, settings))
@@ -77,10 +78,10 @@ def _read_multi_index(index: Any) -> tuple[Any, ...]:
 
 
 def _trim_level(level: Any, codes: Any) -> tuple[Any, Any]:
-    """Return a level in its order, without the labels that a slice has left out, and the codes for it.
+    """Return a level without the labels that a slice has left unused, and the new codes for it.
 
-    If a level has an unused label, ``unstack`` follows the order of the rows instead. One such label
-    therefore stays where the two orders differ.
+    ``unstack`` follows the order of a level, but that of the rows if the level has an unused label. So where
+    the two orders differ, one unused label is kept, and the copy unstacks like the original.
     """
     import pandas as pd
 

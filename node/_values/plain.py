@@ -1,6 +1,7 @@
-"""Turn a result into the plain data that tables and checks read, and note the *types* that this loses.
+"""Split a result into plain JSON data and a description of its *types*.
 
-From both together, the user gets the result back as it was.
+Tables and checks need plain data, but the user wants back the tuples, sets and instances that the agent
+returned. So both are stored, and ``restore_types`` combines them again.
 """
 
 import contextlib
@@ -48,7 +49,7 @@ _MAX_FLOAT_BITS = 1023  # tables and checks read a result's numbers as floats
 
 
 def split_result(value: Any, subject: str) -> tuple[Any, Any]:
-    """Do as ``to_plain``, but raise a ``ValueError`` that starts with ``subject``, also past a limit."""
+    """Like ``to_plain``, but also check the limits. Errors are ``ValueError`` and begin with ``subject``."""
     if problem := describe_excess(value, "result"):
         raise ValueError(f"{subject} {problem}")
     try:
@@ -68,16 +69,18 @@ def require_reportable(data: Any, subject: str) -> None:
 def to_plain(value: Any, *, is_state: bool = False, lost_classes: set[str] | None = None) -> tuple[Any, Any]:
     """Return a result as JSON data, and its types: [kind, details], or None if JSON loses nothing.
 
-    Keys become text, sets lists, and instances their fields. Infinity becomes "inf" or "-inf", and
-    an array a bound reference.
+    Keys become strings, sets become lists, and instances become their fields. Infinity becomes "inf" or
+    "-inf". An array becomes a reference to an ``ArrayFile`` in memory.
 
     Args:
-        is_state: whether it may hold NaN, and its arrays become lists, so that the types describe them.
-        lost_classes: gets the name of each class whose instances do not come back as such. Only with this
-            may the value hold any object of the user's own classes, which is reported by its attributes.
+        is_state: whether the value is an agent's state. That may hold NaN, and its arrays become lists.
+        lost_classes: a set that receives the name of each class whose instances come back as plain data. If
+            it is given, the value may also hold ordinary objects of the user's classes, which are reported by
+            their attributes.
     Raises:
-        TypeError: naming a part that cannot travel, and its place.
-        ValueError: for NaN, which is the sign of divergence. In pandas it is a gap, and becomes None.
+        TypeError: naming a part that cannot be encoded, and its path in the value.
+        ValueError: for NaN, which is a sign of divergence. In pandas it marks a missing value, and becomes
+            None.
     """
     try:
         return _Splitter(is_state, lost_classes).split(value)

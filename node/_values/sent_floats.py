@@ -1,4 +1,8 @@
-"""Watch the floats that a user's function sends for signs of divergence which deserve only a notice."""
+"""Watch the floats that a user's function sends for weak signs of divergence.
+
+``divergence.py`` fails a run on clear signs. Numbers that rise to a huge value some time before an infinity
+may be intended, so they give only a notice.
+"""
 
 from collections.abc import Iterable
 from math import inf
@@ -10,7 +14,8 @@ from vicinal._base.notice import Notice
 from vicinal.broker._arrays import FLOAT64
 from vicinal.node._values.divergence import HUGE_FLOAT
 
-# Smaller floats need no attention. Even a number that is cubed in each round shows twice above this limit.
+# Smaller floats are not tracked. The limit is so low that even a number which is cubed in each round is sent
+# twice between it and infinity.
 ORDINARY_LIMIT = 2.0**97
 # The same limit for each size of float, in bytes. The short ones are just below ``divergence._HUGE``.
 _LIMITS = {8: ORDINARY_LIMIT, 4: 2.0**39, 2: 2.0**7}
@@ -18,8 +23,9 @@ _SMALL_ARRAY_SIZE = 1000  # up to about this size, reading bytes is faster than 
 
 
 def _mark_large_exponents(size: int) -> bytes:
-    """Return a table from the last byte of a float, which holds its sign and the top of its exponent, to
-    whether it is beyond the limit.
+    """Return a table for ``bytes.translate`` that maps a float's last byte to 1 if it is beyond the limit.
+
+    That byte holds the sign and the top bits of the exponent.
     """
     at_limit = np.array(_LIMITS[size], f"<f{size}").tobytes()[-1]
     return bytes(byte & 0x7F >= at_limit for byte in range(256))
@@ -29,7 +35,7 @@ _MARKS = {size: _mark_large_exponents(size) for size in _LIMITS}
 
 
 def describe_divergence(peak: float | None = None, agent: str = "an agent") -> Notice:
-    """Return the notice for infinity after a ``peak``, or without one, for results that are all infinite."""
+    """Return the notice about an infinity after a ``peak``, or about results that are all infinite."""
     if peak is None:
         sign = "every number that the agents returned is infinite, although no message held infinity"
     else:
@@ -39,7 +45,7 @@ def describe_divergence(peak: float | None = None, agent: str = "an agent") -> N
 
 
 def is_ordinary(numbers: Any) -> bool:
-    """Return whether a little-endian array, or a NumPy scalar, is far from diverging. NaN is not."""
+    """Return whether all entries of a little-endian array or a NumPy scalar are small, and none is NaN."""
     if numbers.dtype is FLOAT64 and numbers.size <= _SMALL_ARRAY_SIZE:
         return 1 not in numbers.tobytes()[7::8].translate(_MARKS[8])
     if numbers.dtype.kind != "f":
@@ -78,6 +84,6 @@ class SentFloats:
             self._rises += 1
 
     def note_infinity(self) -> None:
-        """Keep the ``peak`` that infinity follows. A constant such as 1e300 rises only once, and is none."""
+        """Set ``peak`` if the numbers had risen to a huge value. A constant such as 1e300 does not count."""
         if self._rises > 1 and self._largest > HUGE_FLOAT:
             self.peak = self._largest

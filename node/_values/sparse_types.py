@@ -1,4 +1,4 @@
-"""SciPy's sparse arrays and matrices, which travel as their arrays. SciPy is imported only to rebuild one."""
+"""How to take apart and rebuild SciPy's sparse arrays and matrices. SciPy is imported only to rebuild."""
 
 from functools import partial
 from typing import Any
@@ -7,7 +7,8 @@ import numpy as np
 
 from vicinal.node._values.standard_types import KnownType, require_type
 
-# The format in which each travels. Two of them keep their entries in lists and dicts.
+# The format in which each is sent. "lil" and "dok" keep their entries in lists and dicts, so they are
+# converted.
 _SENT_FORMATS = {
     "csr": "csr",
     "csc": "csc",
@@ -22,7 +23,7 @@ MAX_DENSE_CELLS = 100_000
 
 
 def _read_sparse(array: Any) -> tuple[Any, ...]:
-    """Return the shape, the values and their positions. The order stays, since it decides a sum's bits."""
+    """Return the shape, the values and their positions, in their order, which affects how sums round."""
     sent = array.asformat(_SENT_FORMATS[array.format])
     if sent.format == "coo":
         return sent.shape, sent.data, *sent.coords

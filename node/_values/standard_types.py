@@ -1,6 +1,6 @@
-"""The types of the standard library that travel, each with the way to take it apart and to rebuild it.
+"""How to take apart and rebuild the types of the standard library.
 
-The tables are keyed by name, so that a module is imported only when one of its values turns up.
+The tables are keyed by name, so that a module is imported only when one of its values occurs.
 """
 
 import builtins
@@ -27,7 +27,7 @@ class UnsupportedValue(TypeError):
 
     Attributes:
         part: that value, which may lie within a larger one.
-        got: its type and place, in words.
+        got: the beginning of the message, which names its type and its path in the larger value.
         advice: what to do. If there is none, ``expected`` says what would be accepted.
     """
 
@@ -41,11 +41,11 @@ class UnsupportedValue(TypeError):
 
 
 class KnownType(NamedTuple):
-    """How the values of one type travel.
+    """How the values of one type are taken apart and rebuilt. ``instances.py`` defines content and details.
 
     Attributes:
-        content_type: the type of the content. No other is passed to ``build``, since a range that stood for
-            a tuple could take any amount of memory.
+        content_type: the type of the content. Received data is checked against it before ``build``, since a
+            huge range in place of a tuple could exhaust the memory.
         read: returns the content of a value.
         build: returns the value, given its content and its details.
         list_details: returns what else ``build`` needs, such as the length limit of a deque.
@@ -78,7 +78,7 @@ def _sort_or_spell(keys: Collection[Any]) -> list[Any]:
 
 
 def _make_sort_key(member: Any) -> Any:
-    """Return a member with sorted lists for its sets, between which ``<`` would only test for inclusion."""
+    """Return a key for sorting. Sets become sorted lists, because ``<`` on sets only tests for inclusion."""
     if isinstance(member, frozenset):
         return _sort_or_spell([*map(_make_sort_key, member)])
     return tuple(map(_make_sort_key, member)) if type(member) is tuple else member
@@ -180,8 +180,8 @@ def _describe_text_type(build: Callable[[str], object]) -> KnownType:
 _IP_TYPES = [f"IPv{version}{kind}" for version in (4, 6) for kind in ("Address", "Network", "Interface")]
 
 STANDARD_TYPES = {
-    # The encodings have forms of their own for the first five. These serve data that looks like such a form,
-    # and the instances that earlier versions have stored.
+    # The encodings have their own forms for the first five. These entries are for a user's data that looks
+    # like such a form, and for the instances that earlier versions have stored.
     "tuple": KnownType(list, list, tuple),
     "dict": KnownType(list, lambda x: [*map(list, x.items())], _build_dict),
     "list": KnownType(tuple, tuple, list),

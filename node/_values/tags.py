@@ -1,11 +1,14 @@
-"""The tuples that stand for what MessagePack would lose. Messages, stores and histories hold them.
+"""The tags that mark the types which MessagePack would lose, in messages, stores and histories.
 
-    a list                      (LIST_TAG, *items)
-    a set                       (its tag, members)
-    a dict with other keys      (KEYS_TAG, keys, values, whether these hold more tags)
-    any other type              (OBJECT_TAG, name, content, *details)
+Such a value is encoded as a tuple that begins with a tag:
 
-A user's tuple that begins like one of these travels in the last form, so data is never read as a tag.
+    a list                           (LIST_TAG, *items)
+    a set                            (its tag, members)
+    a dict with keys that are not
+    all strings or bytes             (KEYS_TAG, keys, values, whether these hold more tags)
+    any other type                   (OBJECT_TAG, name, content, *details)
+
+A user's tuple that begins with a tag is encoded in the last form, so data is never mistaken for a tag.
 """
 
 from typing import Any
@@ -19,8 +22,9 @@ from vicinal.node._user_code.classes import OBJECT_TAG
 KEYS_TAG = "vicinal:keys"
 LIST_TAG = "vicinal:list"
 SET_TYPES = {"vicinal:set": set, "vicinal:frozenset": frozenset}
-# In rounds, a body with tags travels as (BODY_TAG, body), so that receivers need not search the others. A
-# dict with other keys, and a list of immutable items, are recognised by their own tags.
+# In rounds, a message body that has tags anywhere is wrapped as (BODY_TAG, body), so receivers need not
+# search the other bodies. A body with KEYS_TAG, or a list of immutable items, is recognised without that
+# wrapper.
 BODY_TAG = "vicinal:body"
 BODY_TAGS = frozenset({BODY_TAG, KEYS_TAG, LIST_TAG})
 TAGS = BODY_TAGS | {OBJECT_TAG, *SET_TYPES}

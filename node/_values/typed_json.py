@@ -1,7 +1,8 @@
-"""Keep the types of the inputs in a scenario, which is JSON data.
+"""Keep the types of a user's inputs in a scenario, which is stored as JSON.
 
-An input is *packed*: tags inside it mark what JSON would lose. Its lists and dicts stay lists and dicts,
-unlike in a message, so that users can read the stored scenario, and an override can name one entry.
+To *pack* an input is to add tags for what JSON would lose, so that ``(1, 2)`` becomes
+``{"vicinal:tuple": [1, 2]}``. Unlike in a message, lists and dicts stay as they are, so that users can read
+the stored scenario, and an override can name one entry.
 """
 
 import ast
@@ -45,7 +46,8 @@ PACKED_NAN = {_INFINITY_TAG: "nan"}
 JSON_SCALARS = frozenset({float, int, str, bool, type(None)})
 # Python writes no integer of more than 4,300 digits as a decimal, and so not as JSON.
 _JSON_INTEGER_LIMIT = 10**4300
-_MAX_INLINE_BYTES = 1 << 12  # a frame has an array for each column, and short ones do not deserve a file
+# A frame has an array for each column, and a file for each short one would be wasteful.
+_MAX_INLINE_BYTES = 1 << 12
 
 
 def name_keys(keys: Collection[Any]) -> list[str]:
@@ -79,16 +81,16 @@ def is_json_data(value: object) -> bool:
 
 
 def stays_array(value: Any) -> bool:
-    """Return whether a value is an array of numbers or a tensor, either of which goes to an array's file."""
+    """Return whether a value is an array of numbers or a tensor. Those are not packed, but go to a file."""
     if isinstance(value, np.ndarray):
         return type(value) is np.ndarray and has_portable_type(value)
     return is_array(value)
 
 
 def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
-    """Return an input that survives JSON, apart from its arrays of numbers and any part that cannot travel.
+    """Return an input as JSON data with tags.
 
-    ``find_refusal`` explains such a part.
+    Arrays of numbers stay as they are. So does a part that cannot be packed, which ``find_refusal`` explains.
 
     Args:
         may_be_packed: whether parts of it may have been packed before, which then stay as they are.
@@ -98,7 +100,7 @@ def pack_input(value: Any, *, may_be_packed: bool = True) -> Any:
 
 
 def pack_key_of_store(key: Any) -> Any:
-    """Do as ``pack_input`` for an agent's own value, whose class may be local to that agent."""
+    """Like ``pack_input``, for a key of an agent's store, whose class may be local to that agent."""
     return _InputPacker("store", inline_bytes=math.inf).pack(key)
 
 
@@ -144,7 +146,7 @@ class _InputPacker:
         return self._pack_object(value)
 
     def pack_key(self, key: Any) -> Any:
-        """Do as ``pack``, but with a list for a tuple, since no key is a list."""
+        """Like ``pack``, but a tuple becomes a plain list. That is unambiguous, since no key is a list."""
         return [*map(self.pack_key, key)] if type(key) is tuple else self.pack(key)
 
     def _pack_dict(self, table: dict[Any, Any]) -> Any:
@@ -159,13 +161,15 @@ class _InputPacker:
 
     def _pack_object(self, value: Any) -> Any:
         if self.door == "input" and not find_name(type(value)):
-            name_own_classes([type(value)])  # no agent has defined it, wherever it is
+            # An input exists before the agents, so even a local class is known to all.
+            name_own_classes([type(value)])
         try:
             return encode_parts(value, self.door, partial(self._pack_parts, type(value)))
         except UnsupportedValue as error:
             if not self.leaves_unsupported:
                 raise
-            # A scenario would turn such a value into a list or a dict, so its refusal stands in for it.
+            # A scenario would silently turn such a value into a list or a dict, so return the error in its
+            # place.
             is_convertible = isinstance(value, Mapping | Sequence) or hasattr(value, "tolist")
             return locate_refusal(error, value) if is_convertible else value
 
@@ -180,8 +184,9 @@ class _InputPacker:
         return packed if packed_details is None else {OBJECT_TAG: [name, packed, *packed_details]}
 
     def pack_details(self, cls: type, details: tuple[Any, ...]) -> list[Any] | None:
-        """Pack the details of an instance. Return None for a returned record that must do without them, and
-        so becomes the dict of its fields.
+        """Pack the details of an instance.
+
+        Return None if that fails for a record in a result, which then becomes the dict of its fields.
         """
         try:
             return [*map(self.pack, details)]
@@ -216,7 +221,7 @@ _RESERVED_KEYS = frozenset({*BUILDERS, KEYS_TAG, "vicinal:none"})  # the last is
 
 
 def find_tag(table: Mapping[str, Any]) -> str | None:
-    """Return the tag of a packed value that is no dict, and None for a dict."""
+    """Return the tag of a packed value, or None if it stands for an ordinary dict."""
     first = next(iter(table), None)
     # Version 0.11 stored the overrides of a tuple's entries beside its tag.
     return first if first in BUILDERS else TUPLE_TAG if TUPLE_TAG in table else None
@@ -239,7 +244,7 @@ def _has_entries(name: str) -> bool:
 
 
 def list_entries(value: Any) -> Any:
-    """Do as ``open_tuple``, and also return a packed range, Series or array of text as a list."""
+    """Like ``open_tuple``, but also return a packed range, Series or array of text as a list."""
     match value:
         case {"vicinal:object": [str(name), *_]} if name in KNOWN_TYPES and KNOWN_TYPES[name].show:
             return pack_input(show_plain(unpack_input(value)))
@@ -302,7 +307,10 @@ def _show_object(packed: dict[str, Any]) -> Any:
 
 
 def add_key(table: dict[str, Any], name: str) -> None:
-    """Let a new name in a packed dict stand for the number or tuple that it spells, if no key is text."""
+    """Prepare a new entry of a packed dict whose keys are not strings, as an override adds one.
+
+    If the name is the text of a number or a tuple, such as "3", that value becomes the entry's key.
+    """
     pairs = table.get(KEYS_TAG)
     if pairs and name not in table and not any(isinstance(key, str) for _, key in pairs):
         with contextlib.suppress(ValueError, TypeError, SyntaxError):  # it spells none, and stays text
