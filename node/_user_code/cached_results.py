@@ -1,8 +1,9 @@
 """Let a function of ``functools.cache`` give the same results in another process as it does in the program.
 
-The program may have changed a result, as with ``get_settings().quorum = 3``. The other process still calls
-the function, for whatever else it does, and takes the program's result only if its own differs. Of a result
-that cannot be copied whole, as one with a lock, it takes the attributes and entries that can.
+The program may have changed a cached result, as with ``get_settings().quorum = 3``, and another process would
+miss that. So the results are sent along. The other process still calls the function, for its side effects,
+and takes the program's result only if its own differs. If a result cannot be copied whole, say because it
+holds a lock, the attributes and entries that can be copied are sent.
 """
 
 import ast
@@ -21,11 +22,11 @@ from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION
 from vicinal.node._user_code.source_files import is_users_module
 
-# A plain choice. A cache with more results is a table of computations, and each process fills its own.
+# Arbitrary. A larger cache is taken to hold computations and not settings, so each process fills its own.
 MAX_CACHED_RESULTS = 1000
-_MAX_TRIED_PARTS = 200  # of a result that cannot be copied whole; a plain choice
+_MAX_TRIED_PARTS = 200  # arbitrary; the parts that are tried of a result that cannot be copied whole
 _SCALARS = (type(None), bool, int, float, complex, str, bytes)
-# The attribute that a function of ``stand_in_for`` has for its ``_Source``.
+# The attribute in which a result of ``stand_in_for`` keeps its ``_Source``.
 _SOURCE = "__vicinal_source__"
 
 
@@ -44,7 +45,8 @@ class SentResult(NamedTuple):
     """The program's result of a call.
 
     Attributes:
-        parts: what has been copied of it, by the keys that lead there. The whole result has none.
+        parts: the copied parts of the result, each under the path of keys that leads to it. The path of the
+            whole result is ``()``.
     """
 
     call: CachedCall
@@ -60,7 +62,7 @@ def find_cached_function(value: Any) -> Any:
 
 
 def list_cached_settings(cached: Any) -> dict[CachedCall, object]:
-    """Return the results in a cache that can be changed, and that of a call without arguments.
+    """Return the cached results that may be settings: mutable ones, and that of a call without arguments.
 
     A call is left out if another process could not have equal arguments.
     """
@@ -74,7 +76,7 @@ def list_cached_settings(cached: Any) -> dict[CachedCall, object]:
 
 
 def list_literal_calls(value: object) -> list[str]:
-    """Return the calls behind the settings of a cached function as text, as far as they are literals."""
+    """Return the arguments of each call in ``list_cached_settings`` as text, if they are literals."""
     if type(value) is not CACHED_FUNCTION or not find_cached_function(value):
         return []
     texts = []
@@ -90,7 +92,7 @@ def repeat_calls(function: Any, texts: Iterable[str]) -> list[object]:
 
 
 def list_unused_results(cached: Any) -> list[SentResult]:
-    """Return the results that have been sent for a function, and that nobody has asked for yet."""
+    """Return the results that this process has received for a function, and that no call has used yet."""
     source = vars(cached).get(_SOURCE)
     return [] if source is None else list(source.sent.values())
 
@@ -125,7 +127,10 @@ def _open_table(value: Any) -> dict[Any, Any] | None:
 
 
 def _put_part(result: object, path: tuple[object, ...], part: object) -> None:
-    """Give a result one part of the program's, unless its own is equal or it has no place for that."""
+    """Put one part of the program's result into this process's result.
+
+    Do nothing if that has an equal part, or lacks the container for it.
+    """
     table = _open_table(result)
     for key in path[:-1]:
         table = _open_table(table.get(key)) if table else None
@@ -135,7 +140,7 @@ def _put_part(result: object, path: tuple[object, ...], part: object) -> None:
 
 
 def stand_in_for(cached: Any) -> object:
-    """Return a function like a cached one, which ``receive_results`` can fill. Pickles refer to this."""
+    """Return a replacement for a cached function, for ``receive_results`` to fill. Pickles refer to this."""
     source = _Source(vars(cached)[_SOURCE].original if _SOURCE in vars(cached) else cached)
     stand_in = functools.update_wrapper(functools.lru_cache(**cached.cache_parameters())(source), cached)
     vars(stand_in).update({"__wrapped__": cached.__wrapped__, _SOURCE: source})
@@ -148,7 +153,10 @@ def receive_results(stand_in: object, results: Iterable[SentResult]) -> None:
 
 
 class _Source:
-    """Fills the cache of a stand-in. Each sent result serves once, so ``cache_clear`` gives a new one."""
+    """The function behind the cache of a replacement. It prefers the results that the program has sent.
+
+    Each of those is used only once, so after ``cache_clear`` the result is computed again.
+    """
 
     def __init__(self, original: Any) -> None:
         self.original = original
@@ -193,7 +201,7 @@ def _list_entries(cached: Any) -> Iterator[tuple[CachedCall, object]]:
     table = next(x for x in reversed(parts) if type(x) is dict and x is not vars(cached))
     if parameters["maxsize"] is None:
         pairs: Iterable[tuple[object, object]] = list(table.items())
-    else:  # the table holds opaque links; after the cache's class come the key, result and class of each
+    else:  # the values are opaque; the referents are the cache's class, then (key, result, class) of each
         links = batched(parts[1 : 1 + 3 * len(table)], 3, strict=True)
         pairs = [(key, result) for key, result, _ in links]
     for key, result in pairs:

@@ -1,4 +1,7 @@
-"""The user's code that is under way as a call of vicinal begins, and will go on after it."""
+"""Record which of the user's functions are running when a call of vicinal begins.
+
+They go on after the call, and may then read the agents' variables. ``own_variables/readers.py`` checks that.
+"""
 
 import asyncio
 import sys
@@ -22,7 +25,7 @@ class Callers:
 
     Attributes:
         frames: the functions that are under way in any thread or task, and the fixtures that have yielded.
-        functions: those that the call itself runs outside the agents, such as metrics.
+        functions: the user's functions that the call runs outside the agents, such as metrics.
     """
 
     frames: list[FrameType]
@@ -33,17 +36,21 @@ _CALLERS: ContextVar[Callers | None] = ContextVar("callers", default=None)
 
 
 def note_callers(*functions: object) -> AbstractContextManager[None]:
-    """Return the context of a call that is given these functions, and may run agents in another thread."""
+    """Record the current callers for the ``with`` block, which may run the agents in another thread.
+
+    Args:
+        functions: as for ``Callers``.
+    """
     return set_in_block(_CALLERS, Callers(_list_frames(), tuple(filter(callable, functions))))
 
 
 def find_callers() -> Callers:
-    """Return the callers that the current call has noted, or else the present ones."""
+    """Return the callers that ``note_callers`` has recorded, or else the current ones."""
     return _CALLERS.get() or Callers(_list_frames())
 
 
 def _list_frames() -> list[FrameType]:
-    frames = [  # this function's own frame would make a cycle
+    frames = [  # filter here, since holding this function's own frame would make a reference cycle
         frame
         for top in sys._current_frames().values()
         for frame, _ in traceback.walk_stack(top)

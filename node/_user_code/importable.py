@@ -47,7 +47,8 @@ def assign_import_path(target: object, label: str | None = None) -> str:
     Any other name stands for the object until the current call ends, whatever it is bound to meanwhile.
 
     Args:
-        label: the name to prefer for such an object. It must not be an identifier, which a script may use.
+        label: the name to prefer for such an object. It must not be a valid identifier, or it could clash
+            with a variable of the script.
     """
     if isinstance(target, str):
         return target

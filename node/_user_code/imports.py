@@ -29,9 +29,9 @@ RELOADED_MARKER = "__vicinal_reloaded__"
 # The user's modules that ``import_object`` has been asked for.
 requested_user_modules: set[str] = set()
 _refreshing_lock = threading.Lock()
-# The context in which ``import_object`` first imports one of them. A runner's host replaces it.
+# The context manager around the first import of such a module. A host process replaces it.
 around_user_import: Callable[[], AbstractContextManager[None]] = nullcontext
-# The modules that another thread is importing while it waits for this one.
+# The modules that another thread is importing while it waits for this one. Importing one would deadlock.
 BLOCKED_IMPORTS: ContextVar[frozenset[str]] = ContextVar("blocked_imports", default=frozenset())
 
 
@@ -107,9 +107,9 @@ def import_object(name: str) -> Any:
 
 
 def explain_lost_code(*names: str) -> str | None:
-    """Return which of these ``module:name`` only another script or notebook had, or None if there is none.
+    """Return an error's text if one of these names belongs to another script or notebook, or else None.
 
-    A run stores the user's modules, but no other code, so whoever opens it later must do without that.
+    A run stores the user's modules, but not a script's code, so another program that opens the run lacks it.
     """
     for name in names:
         if name.startswith(SCRIPT_PREFIX):
@@ -152,7 +152,8 @@ def _import_module(module_name: str, name: str) -> object:
 
 def _advise_installing() -> str:
     flag = "vicinal compose --requirements"
-    # The agents of a container also get the text for Python, whether a call or the command has written it.
+    # Agents in a container always get the text for Python, even if the command wrote their project. So that
+    # text names the flag too.
     source = choose_spelling(command=flag, python=f"requirements= of vicinal.compose, or from {flag}")
     return f". Install a missing package; containers get it from {source}"
 

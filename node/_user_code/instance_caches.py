@@ -1,4 +1,4 @@
-"""Caches of objects that were made from the user's classes, which an edit or a notebook's cell outdates."""
+"""Cache objects that are made from the user's classes, and drop them when those classes are redefined."""
 
 import functools
 from collections.abc import Callable

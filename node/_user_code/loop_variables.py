@@ -1,4 +1,8 @@
-"""Find utilities that were made in a loop and read its variable, so that all use its last value."""
+"""Detect utility functions that were defined in a loop and read the loop's variable.
+
+In ``{i: lambda x: w * x for i, w in ...}``, Python looks ``w`` up only when a function is called. So every
+agent would silently use the last value.
+"""
 
 import ast
 import dis
@@ -65,7 +69,7 @@ def _find_loop_variables(function: FunctionType, names: set[str]) -> tuple[set[s
         lines = range(loop.lineno, (loop.end_lineno or loop.lineno) + 1)
         is_statement = isinstance(loop, ast.stmt)
         if is_statement and any(line in lines for line in running):
-            continue  # this loop starts a run in each turn
+            continue  # the run starts inside this loop, so the current value is the intended one
         encloses = _defines_function(loop, code)
         bound = {step.argval for step in stores if step.positions and step.positions.lineno in lines}
         if encloses:
@@ -96,7 +100,10 @@ def _defines_function(loop: ast.AST, code: CodeType) -> bool:
 
 
 def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
-    """Return the names that a loop may change. The bytecode tells, if the defining code is still running."""
+    """Return the names that a loop may change, for a function whose source is unknown.
+
+    Use the bytecode of the defining code if that is still running, and otherwise ``_seems_constant``.
+    """
     for frame, _ in reversed(list(traceback.walk_stack(None))):
         codes = list_nested_code(frame.f_code)
         if frame.f_code.co_name == "<module>" and function.__code__ in codes:
@@ -109,7 +116,7 @@ def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
 
 
 def _list_stores_seen_by(reader: CodeType, scope: CodeType) -> Iterator[dis.Instruction]:
-    """Yield the assignments of a scope that can bind a variable of ``reader``, and not only its namesake."""
+    """Yield the assignments in a scope that bind a variable of ``reader``, and not another of its name."""
     place = reader.co_name, reader.co_firstlineno
     encloses = any((code.co_name, code.co_firstlineno) == place for code in list_nested_code(scope))
     for step in dis.get_instructions(scope):
@@ -124,7 +131,10 @@ def _list_stores_seen_by(reader: CodeType, scope: CodeType) -> Iterator[dis.Inst
 
 
 def _list_assigned_in_loops(reader: CodeType, scope: CodeType, running: int) -> set[str]:
-    """Return the variables of ``reader`` that a scope's loops assign, except those around ``running``."""
+    """Return the variables of ``reader`` that a scope's loops assign.
+
+    The loops around the offset ``running`` have not finished, and do not count.
+    """
     steps = dis.get_instructions(scope)
     loops = [range(x.argval, x.offset) for x in steps if x.opcode in dis.hasjrel and x.argval < x.offset]
     finished = [loop for loop in loops if running not in loop]
@@ -133,7 +143,7 @@ def _list_assigned_in_loops(reader: CodeType, scope: CodeType, running: int) -> 
 
 
 def _seems_constant(function: FunctionType, name: str) -> bool:
-    """Is this a global in capitals, a function under its own name, or a global that a factory reads?"""
+    """Return whether a name is a global in capitals, a definition, or a global that a closure reads."""
     if name in function.__code__.co_freevars:
         return False
     is_definition = getattr(function.__globals__[name], "__name__", None) == name

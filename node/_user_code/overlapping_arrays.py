@@ -1,4 +1,7 @@
-"""Find the arrays that share their memory, and let their copies do so too."""
+"""Find the arrays that share memory, so that their copies can share it too.
+
+After ``row = matrix[0]``, a change to ``row`` changes ``matrix``. Pickling would make them independent.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from types import SimpleNamespace
@@ -10,14 +13,14 @@ from numpy.lib.array_utils import byte_bounds
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.digests import MAX_PARTS
 
-# An array is compared with this many of those that begin after it; a plain choice, since all take too long.
+# Comparing all pairs is too slow, so an array is compared only with this many that follow it. Arbitrary.
 _COMPARED_ARRAYS = 16
 
 
 def list_arrays(value: object, is_users: Callable[[type], bool]) -> list[Any]:
     """Return the arrays in a value, its containers and the user's objects.
 
-    The objects of libraries stay closed. pandas shares memory only until one side is changed.
+    The objects of libraries are not searched. pandas, for example, shares memory only until one side changes.
     """
     return [x for x in list_parts(value, is_users, MAX_PARTS) if type(x) is np.ndarray and x.size]
 
@@ -40,7 +43,8 @@ class Views:
 
     Attributes:
         holders: the addresses of the values that are or hold such an array.
-        recipes: by the address of each array, how a pickle rebuilds it in one copy of its group's memory.
+        recipes: the address of an array -> the recipe that rebuilds it as a view of its group's copied
+            memory.
         can_be_copied: False if one of them holds objects, whose addresses must not be copied as bytes.
     """
 

@@ -1,7 +1,8 @@
-"""Find the user's own classes, whose instances travel without ``vicinal.message``.
+"""Find the user's own classes, whose instances keep their class in messages without ``vicinal.message``.
 
-Sender and receiver must both know a class by its name. That holds for one at the top level of a module, and
-for one that the agent's code or its inputs held when it started. A class that an agent defines is neither.
+Sender and receiver must both know a class by its name. That holds for a class at the top level of a module,
+and for one that the agent's code or inputs referred to when it started. It does not hold for a class that is
+defined inside an agent.
 """
 
 import contextlib
@@ -20,7 +21,8 @@ from vicinal.node._user_code.source_files import is_users_module
 _LAZY_IMPORT = getattr(types, "LazyImportType", None)  # new in Python 3.15
 _SCALAR_TYPES = frozenset({float, int, str, bytes, bool, type(None)})
 _CONTAINERS = (list, tuple, set, frozenset, dict)
-# Large data shows its classes early, so these plain choices bound the search: in one container, and in all.
+# Arbitrary limits of the search, in one container and in all. In large data, the first items usually have all
+# the classes.
 _MAX_SEARCHED_ITEMS = 200
 _MAX_SEARCHED_VALUES = 5000
 
@@ -65,7 +67,7 @@ def list_module_classes() -> Iterator[type]:
 def list_reachable_classes(root: object) -> Iterator[type]:
     """Yield the user's classes that a function, a class or some data holds. None of the user's code runs."""
     pending: deque[Any] = deque([root])
-    seen: dict[int, object] = {}  # it keeps the ids in use
+    seen: dict[int, object] = {}  # holding the values keeps their ids from being reused
     while pending and len(seen) < _MAX_SEARCHED_VALUES:
         value = pending.popleft()
         if type(value) in _SCALAR_TYPES or id(value) in seen:
@@ -102,7 +104,7 @@ def _list_parts(value: Any) -> list[Any]:
 
 
 def _list_variables(function: Any) -> list[Any]:
-    """Return what a function's closure, defaults and globals hold. A library's wrapper has only the first."""
+    """Return what a function's closure, defaults and globals hold. A library's globals are left out."""
     variables = [*(function.__closure__ or ()), function.__defaults__, function.__kwdefaults__]
     if function.__module__ not in sys.modules or is_users_module(function.__module__):
         names = {name: None for code in list_nested_code(function.__code__) for name in code.co_names}

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from types import CodeType
 
-# Where attrs keeps the hash with ``cache_hash``. A hash differs between processes, so it must not travel.
+# Where attrs keeps the hash with ``cache_hash``. A hash differs between processes, so it must not be sent.
 HASH_CACHE = "_attrs_cached_hash"
 
 

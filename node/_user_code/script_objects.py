@@ -1,6 +1,7 @@
-"""The functions and classes that no module holds. Scenarios name them ``__main__:name``.
+"""The table of the functions and classes that cannot be imported. Scenarios name them ``__main__:name``.
 
-Closures, partials and bound methods count as a script's code too, wherever they were made.
+These are the definitions of a script or notebook. Closures, partials and bound methods count as a script's
+code too, wherever they were made.
 """
 
 import json
@@ -13,8 +14,8 @@ from vicinal.node._user_code.given_code import get_given_objects
 
 SCRIPT_PREFIX = "__main__:"
 
-# By ``__main__:name``: in the runner the objects that have no name of their own, and in other processes the
-# copies. An entry lasts as long as its object, so whoever uses a name must keep the object.
+# ``__main__:name`` -> object. The runner has the objects here that have no name of their own, and other
+# processes have the copies. The references are weak, so whoever uses a name must keep its object alive.
 script_objects: WeakValueDictionary[str, Any] = WeakValueDictionary()
 # The globals of the functions that were copied to this process.
 copied_namespaces: list[dict[str, Any]] = []

@@ -1,4 +1,9 @@
-"""Decide whether a Dask worker imports the user's modules from the files that were sent, or from its own."""
+"""Decide whether a Dask worker imports the user's modules from the files that were sent, or from its own.
+
+A worker may have the same modules already, as an installed package or in a checkout. If its version differs,
+the sent one must win, or it would run other code. If they are equal, its own is better, because that may lie
+beside data files which were not sent.
+"""
 
 import os
 import shutil
@@ -11,7 +16,10 @@ if TYPE_CHECKING:
 
 
 class _EqualCopyFinder:
-    """Finds the worker's equal copies first. The finder of ``pip install -e`` comes after ``sys.path``."""
+    """Finds the worker's own equal copies before the sent ones.
+
+    The order of ``sys.path`` is not enough, because the finder of ``pip install -e`` comes after all of it.
+    """
 
     def __init__(self) -> None:
         self.specs: dict[str, ModuleSpec] = {}
@@ -24,10 +32,9 @@ _EQUAL_COPIES = _EqualCopyFinder()
 
 
 def prefer_sent_modules(entry: str) -> None:
-    """Let the modules in a folder of ``sys.path`` win over other versions that an import would give.
+    """Make imports prefer the sent modules, in this folder of ``sys.path``, to the worker's other versions.
 
-    An equal copy keeps its place, because it may lie beside data which were not sent. It also moves ahead of
-    the sent copy, unless it lacks data which were sent.
+    A worker's equal copy is not overridden. It is even preferred, unless it lacks data files which were sent.
     """
     folder = Path(entry)
     _EQUAL_COPIES.specs.clear()

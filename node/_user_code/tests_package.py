@@ -1,8 +1,8 @@
-"""Import the user's package of tests, although an installed one has its name.
+"""Import the user's package of tests, even if an installed package has the same name.
 
-Python has a package ``test``, and some libraries install ``tests`` by mistake. No order of ``sys.path`` would
-do, because a folder without ``__init__.py``, as pytest's ``--import-mode=importlib`` allows, loses to any
-regular package.
+Python has a package ``test``, and some libraries install ``tests`` by mistake. Reordering ``sys.path`` is not
+enough: a folder without ``__init__.py``, as pytest's ``--import-mode=importlib`` allows, loses to any regular
+package.
 """
 
 import os
@@ -12,7 +12,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 
 from vicinal.node._user_code.source_files import is_library_path
 
-# No library imports these, so nothing misses the installed ones.
+# No library imports these, so hiding the installed ones is harmless.
 _NAMES = ("tests", "test")
 
 

@@ -1,6 +1,6 @@
-"""Give notice of a script's settings of PyTorch, which its agents' processes and workers do not inherit.
+"""Warn of PyTorch settings that the script has made, but that other processes do not inherit.
 
-PyTorch is never imported for this.
+Agents would compute other numbers there than in the script's process. PyTorch is never imported for this.
 """
 
 import sys
@@ -33,7 +33,7 @@ def warn_of_default_type(paths: Sequence[str], warn: Callable[[str], None]) -> N
 
 @contextmanager
 def watch_torch_settings(paths: Sequence[str], warn: Callable[[str], None]) -> Iterator[None]:
-    """Give notice of the settings with which the agents in the ``with`` block compute unlike a process."""
+    """Warn if agents in the ``with`` block compute with other settings than a new process would have."""
     warn_of_default_type(paths, warn)
     with count_torch_threads_under_limit() as counts:
         yield

@@ -1,4 +1,4 @@
-"""Copy what a ``type`` statement has made. Pickle itself can only import it."""
+"""Copy the aliases that ``type`` statements create. ``pickle`` can only refer to one by its name."""
 
 from annotationlib import Format
 from types import CellType, FunctionType
@@ -8,8 +8,9 @@ _PARAMETER_PREFIXES = {TypeVarTuple: "*", ParamSpec: "**"}
 
 
 def reduce_alias(alias: TypeAliasType) -> tuple[Any, ...]:
-    """Return pickle's recipe for an alias. Its value stays unevaluated, since that may name the alias itself,
-    or something that only a type checker imports.
+    """Return the recipe for an alias.
+
+    Its value stays unevaluated, since that may name the alias itself, or what only a type checker imports.
     """
     parameters = [_PARAMETER_PREFIXES.get(type(each), "") + each.__name__ for each in alias.__type_params__]
     return define_alias, (alias.__module__, alias.__name__, parameters, alias.evaluate_value)

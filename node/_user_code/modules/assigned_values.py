@@ -1,4 +1,9 @@
-"""Find the variables of a user's module that the program has assigned, and that a reload would reset."""
+"""Find the variables of a user's module that the program has assigned, as in ``model.RATE = 2``.
+
+The module's file does not have such a value, so a reload would silently reset it, and a stored run would lack
+it. To find them, the variables are compared with the literals in the source, and with the values that they
+had when vicinal first saw the module.
+"""
 
 import ast
 import contextlib
@@ -30,7 +35,8 @@ class _Outline:
     Attributes:
         literals: the result of ``_read_literals``.
         defaults: the result of ``_list_defaults``.
-        set_at_a_distance, used_at_import: the names that the functions so called yield.
+        set_at_a_distance: the names that its code may set through ``global``, an attribute or an index.
+        used_at_import: the names that it reads outside its functions and classes.
         is_dynamic: whether the module uses one of the ``_DYNAMIC_NAMES``.
     """
 
@@ -59,7 +65,7 @@ class _Sighting:
 
     @cached_property
     def outline(self) -> _Outline:
-        """Every stored run needs this, and reading a long module takes longer than a small run."""
+        """The analysis of the source. It is cached, because every stored run needs it and it is slow."""
         tree = _parse(self.text)
         return _Outline(
             _read_literals(tree),
@@ -98,7 +104,7 @@ def has_run_again(module: ModuleType) -> bool:
 
 
 def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
-    """Return ``module.name`` for each variable of some modules that other code than theirs has set."""
+    """Return ``module.name`` for each variable of these modules that code outside them has set."""
     outlines = {module: _sightings[module].outline for module in modules if module in _sightings}
     set_by_modules = {name for outline in outlines.values() for name in outline.set_at_a_distance}
     used_by_imports = {name for outline in outlines.values() for name in outline.used_at_import}
@@ -117,9 +123,10 @@ def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
 
 
 def list_changed_settings(modules: Collection[ModuleType]) -> list[str]:
-    """Return the assigned variables, and each literal of a module or its classes that has been replaced.
+    """Return the assigned variables, and those of a module or its classes that differ from their literal.
 
-    A module's own function, such as ``configure``, may have done that. The file lacks such a value too.
+    The module's own function, such as ``configure``, may have changed one of the latter. A new import would
+    lack that value too.
     """
     changed = list_assigned_variables(modules)
     for module in filter(is_noted, modules):
@@ -159,13 +166,16 @@ def _list_defaults(body: list[ast.stmt]) -> Iterator[tuple[tuple[str, ...], obje
 def _find_changed_variables(
     module: ModuleType, literals: dict[str, Any], changeable: Collection[str], excused: Collection[str]
 ) -> Iterator[str]:
-    """Yield ``module.name`` for each variable that differs from its literal, or from its first sighting.
+    """Yield ``module.name`` for each variable that differs from its literal or its first known value.
 
-    Imports may fill a container in ``changeable``, so its literal says nothing.
+    Args:
+        changeable: the containers that an import may fill. They are not compared with their literal.
+        excused: the names to skip, because the modules' own code may set them.
     """
     seen, containers = _sightings[module].variables, _sightings[module].containers
     variables = dict(vars(module))
-    if has_run_again(module):  # from an unknown text, so only a value that neither text has can tell
+    # The reload may have run the old or the new source, so only a value that neither has counts as assigned.
+    if has_run_again(module):
         latest = _read_literals(_parse(Path(str(module.__file__)).read_bytes()))
         variables = {
             name: value
@@ -241,7 +251,7 @@ def _evaluate(source: ast.expr) -> Any:
     """Return the value of a literal, or of arithmetic such as ``1 / 3``."""
     if isinstance(source, ast.BinOp) and all(isinstance(node, _ARITHMETIC) for node in ast.walk(source)):
         value = eval(compile(ast.Expression(source), "<constant>", "eval"))
-        if math.isfinite(value):  # which raises for a text, and for an integer that is too long to compare
+        if math.isfinite(value):  # this raises for a string, and for an integer that is too large
             return value
     return ast.literal_eval(source)
 

@@ -1,7 +1,8 @@
-"""Read from the program's own code which variables of a module it has assigned.
+"""Find the assignments to a module's variables by reading the bytecode of the calling program.
 
-Python keeps neither the text from which a module was imported nor its first values. So for the time before
-vicinal first sees a module, nothing else tells an assignment from an edit of the file.
+Suppose that a variable differs from its file when vicinal first sees the module. Either the program has
+assigned it, or the file was edited after the import. Python keeps neither the imported source nor the initial
+values, so only the program's own code can tell which.
 """
 
 import ast
@@ -16,14 +17,16 @@ from typing import Any
 from vicinal.node._user_code.nested_code import CONSTANT_LOADS
 from vicinal.node._user_code.source_files import is_user_file
 
-# These set the attribute that their second argument names. "object" is that of ``unittest.mock.patch``.
+# These set the attribute that their second argument names. "object" stands for ``mock.patch.object``.
 _SETTERS = ("setattr", "object")
 _SKIPPED_STEPS = ("EXTENDED_ARG", "PUSH_NULL")
 
 
 def find_names_set_by_callers(module: ModuleType) -> set[str]:
-    """Return each ``NAME`` of a ``module.NAME = ...`` or ``setattr(module, "NAME", ...)`` that precedes this
-    call in a calling function, in the script or in a notebook's cell, without a ``reload(module)`` between.
+    """Return the names of a module's variables that the program has set before this call.
+
+    This looks for ``module.NAME = ...`` and ``setattr(module, "NAME", ...)`` in the calling functions, the
+    script and a notebook's cells. A ``reload(module)`` cancels the assignments before it.
     """
     names: set[str] = set()
     variables = vars(module)
@@ -37,7 +40,7 @@ def find_names_set_by_callers(module: ModuleType) -> set[str]:
                 names.clear()
             if use.opname != "STORE_ATTR" and not (use.opname == "LOAD_CONST" and value.argval in _SETTERS):
                 continue
-            # A constant that the variable does not hold stands in a branch that was not taken.
+            # If the variable does not hold the assigned constant, this branch was not taken.
             is_constant = value.opname in CONSTANT_LOADS and not load.is_jump_target
             held = variables.get(use.argval)
             if not is_constant or (type(held) is type(value.argval) and held == value.argval):
@@ -46,8 +49,10 @@ def find_names_set_by_callers(module: ModuleType) -> set[str]:
 
 
 def _list_executed_code(module: ModuleType) -> Iterator[tuple[CodeType, int, set[str]]]:
-    """Yield the code that knows a module, the offset up to which it has run, and its names for the module.
-    Code comes after the cells that have preceded it, and after its callers.
+    """Yield each piece of the program's code that can refer to a module.
+
+    Each comes with the offset up to which it has run, and with its names for the module. A notebook's cells
+    come first, in their order, and a function comes after its callers.
     """
     if (shell := getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()) is not None:
         owners = _name_module(module, dict(shell.user_ns))
@@ -63,7 +68,10 @@ def _list_executed_code(module: ModuleType) -> Iterator[tuple[CodeType, int, set
 
 
 def _name_module(module: ModuleType, variables: Mapping[str, Any]) -> set[str]:
-    """Return the variables that hold a module, and its name within its package if a variable holds that."""
+    """Return the names by which code with these variables can refer to a module.
+
+    For ``package.module``, that includes ``module`` if ``package`` is one of the variables.
+    """
     package, *inner = module.__name__.split(".")
     names = {name for name, value in variables.items() if value is module}
     return names | set(inner[-1:]) if package in variables else names

@@ -33,7 +33,7 @@ def list_module_digests(
 
 @contextmanager
 def warn_of_edits(bundle: UserCodeBundle, warn: Callable[[str], None]) -> Iterator[None]:
-    """Name the files that change during the ``with`` block, and that the user's code may still have read."""
+    """Warn of each file that changes during the ``with`` block, unless it was imported before the block."""
     imported = {path for name, path in bundle.modules.items() if name in sys.modules}
     try:
         yield

@@ -1,4 +1,9 @@
-"""Import the user's modules again after an edit, so that a long-lived process runs the code on disk."""
+"""Import the user's modules again after an edit, so that a long-lived process runs the code on disk.
+
+A module is normally reloaded in place, so that the program's references to it stay valid. If a call in
+another thread or task may be using it, it is left alone, and a new module object, its *copy*, takes its name
+in ``sys.modules``. A reload that would reset a value which the program has assigned is refused.
+"""
 
 import contextlib
 import gc
@@ -42,9 +47,10 @@ _imported: dict[str, UserCodeBundle] = {}
 # The contents of each user file at its last import, for detecting edits. They are stored per file because
 # several of the user's classes or functions may depend on the same file.
 _contents: dict[Path, bytes] = {}
-# The program's modules whose place in ``sys.modules`` a copy has taken, because a call was using them.
+# The program's modules that a copy has replaced in ``sys.modules``, because a call was using them.
 _displaced: dict[str, ModuleType] = {}
-# The modules that may have run an earlier text, each with its ``__spec__``, which any reload replaces.
+# The modules that may have been imported from an older version of their file. Each has its ``__spec__`` of
+# that time, so that a later reload, which replaces the spec, is noticed.
 _behind: weakref.WeakKeyDictionary[ModuleType, object] = weakref.WeakKeyDictionary()
 _reloading_lock = threading.RLock()
 
@@ -151,8 +157,10 @@ def _may_be_in_use() -> bool:
 
 
 def _take_back_displaced(names: Collection[str]) -> None:
-    """Give the program's modules their names again, if they can be reloaded or the program has set a value
-    in one. A copy keeps the name if the program has set a value in that.
+    """Put the program's own modules back into ``sys.modules``, in place of their copies.
+
+    The copies stay if another call is running, or if the program has assigned a value in one of them. But if
+    it has assigned a value in one of its own modules, those always come back.
     """
     for key in names:
         if not hasattr(sys.modules.get(key), RELOADED_MARKER):  # the program has since removed the copy
@@ -168,8 +176,10 @@ def _take_back_displaced(names: Collection[str]) -> None:
 
 
 def _inspect_new_modules(loaded: Mapping[str, ModuleType], files: Mapping[str, Path]) -> None:
-    """Note the modules that the program has imported or reloaded, and which of them may be ``_behind``."""
-    explained: dict[str, set[str]] = {}  # for each module that may have been edited without a trace
+    """Remember the modules that the program has imported or reloaded, and find those that may be stale."""
+    # For each module of which an edit would leave no trace, the variables that the program is known to have
+    # assigned.
+    explained: dict[str, set[str]] = {}
     for key, source in files.items():
         has_old_bytecode = _drop_outdated_bytecode(source)
         module = loaded.get(key)
@@ -214,8 +224,9 @@ def _is_recent(source: Path) -> bool:
 
 
 def _has_other_functions(module: ModuleType, source: Path) -> bool:
-    """Return whether a module has a function or method that its file does not define. This shows an edit
-    after the import where Python writes no bytecode.
+    """Return whether a module has a function or method that its file does not define.
+
+    That reveals an edit after the import, even if Python has written no bytecode file.
     """
     if not _is_recent(source):
         return False
@@ -234,8 +245,9 @@ def _locate_bytecode(source: Path) -> Path:
 
 
 def _drop_outdated_bytecode(source: Path) -> bool:
-    """Delete bytecode that is older than its source. Return whether it shows that a module which has already
-    been imported may have run an earlier text.
+    """Delete a bytecode file that is older than its source.
+
+    Return True if it suggests that the module, if already imported, came from an older version of the source.
     """
     cached = _locate_bytecode(source)
     if not 0 < _file_stamp(cached) < _file_stamp(source):
@@ -250,8 +262,10 @@ def _drop_outdated_bytecode(source: Path) -> bool:
 
 
 def _passes_for_current(cached: Path, source: Path) -> bool:
-    """Return whether Python accepts this bytecode. It compares only the size and whole seconds (PEP 552), so
-    it misses a quick edit of one digit.
+    """Return whether Python would accept this bytecode file as current.
+
+    Python compares only the source's size and its time in whole seconds (PEP 552), so it misses a quick edit
+    of one digit.
     """
     try:
         status = source.stat()

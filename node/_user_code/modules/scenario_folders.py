@@ -1,7 +1,8 @@
-"""Let scenarios in several folders have modules of one name, as all projects have their ``agent.py``.
+"""Let scenarios in different folders have modules of the same name, such as ``agent.py``.
 
-A process has one module for each name. So a scenario's own modules take the place of those that came from the
-folder of an earlier scenario. The program's own modules, and those that a call is using, never give way.
+Python keeps one module for each name, so the second scenario would run the first one's code. Therefore the
+modules from an earlier scenario's folder are forgotten when another scenario needs their names. Modules from
+the program's own import path, and those that a call is using, are never replaced.
 """
 
 import sys
@@ -21,7 +22,8 @@ def enter_scenario_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]
     """Make imports find the modules of each ``module:name`` in a scenario's folder, with their own imports.
 
     Returns:
-        The file of each module that still stands in the place of one of the folder's.
+        Module name -> file, for each imported module that could not be replaced, and so hides a module of
+        this folder.
     """
     own = str(folder.resolve())
     if own not in sys.path:
@@ -35,7 +37,7 @@ def enter_scenario_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]
     if has_other_calls_under_way():
         return namesakes
     if namesakes:
-        # A module that stays could hold values from one that goes.
+        # Forget all of these modules or none, since one that stays could hold values from one that goes.
         outdated = {name: sys.modules[name] for name in files if _is_from_folder(name, added)}
         if namesakes.keys() - outdated.keys() or outdated.keys() & get_imported_modules().keys():
             return namesakes
@@ -44,12 +46,12 @@ def enter_scenario_folder(folder: Path, names: Iterable[str]) -> dict[str, Path]
         forget_modules(outdated)
     earlier = [entry for entry in added if entry != own]
     sys.path[:] = [*(entry for entry in sys.path if entry not in earlier), *earlier]
-    extend_import_path([])  # which keeps the copies of packages last
+    extend_import_path([])  # moves the copies of packages to the end again
     return {}
 
 
 def _find_namesake(name: str, own_file: Path) -> Path | None:
-    """Return the file of the imported module of this name, if it is another one with another text."""
+    """Return the file of the imported module of this name, or None unless it differs from ``own_file``."""
     file = getattr(sys.modules.get(name), "__file__", None)
     if file is None or Path(file).resolve() == own_file.resolve():
         return None

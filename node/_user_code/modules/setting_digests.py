@@ -1,4 +1,8 @@
-"""Summarise the settings in the user's modules, so that a later import can tell which of them it lacks."""
+"""Store short hashes of the variables in the user's modules with a run.
+
+The program may have changed such a variable before the run. ``vicinal check`` imports the modules again, and
+uses the hashes to name the values that it cannot reproduce.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -8,15 +12,16 @@ from vicinal.node._user_code.script_objects import SCRIPT_PREFIX
 from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import AgentCode
 
-# A setting may be a secret, and run directories get shared. So many values have each digest of this length
-# that it cannot confirm a guess, and only one change in 65,536 goes unnoticed.
+# A setting may be a secret, and run directories get shared. With so few hex digits, many values have the same
+# digest, so it cannot confirm a guess. Yet only one change in 65,536 goes unnoticed.
 _DIGITS = 4
 
 
 def digest_settings(paths: Iterable[str]) -> dict[str, str]:
-    """Return a short digest of each variable of a module that the code ``module:name`` mentions, by name.
+    """Return a short digest of each module variable that the code ``module:name`` mentions, by name.
 
-    Each result of a cached function has its own, under the function's name and a word for the arguments.
+    Each result of a cached function has its own digest. Its key is the function's name, a space, and the
+    digest of the arguments.
     """
     code = AgentCode(path for path in paths if not path.startswith(SCRIPT_PREFIX))
 

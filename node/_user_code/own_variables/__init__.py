@@ -1,7 +1,19 @@
 """Give each agent its own variables, also where several agents run in one process.
 
-Code is never copied, so ``isinstance`` and ``is`` hold between agents, messages and conditions. Instead,
-``variables.py`` sorts the variables that the agents' code mentions, and those that can change are swapped in
-around each step of an agent. Code that reaches nothing that can change pays nothing per step.
-``watching.py`` asks the user about a copy that agents change while something else could look at it.
+In a deployment, each agent has its own globals, class attributes and closures. In one process they would
+share them, and a test could pass only because one agent sees what another has written.
+
+Copying the code would break ``isinstance`` and ``is`` between agents, messages and conditions. So the code is
+shared, and each agent gets a copy of the values that can change. Its copies are swapped into the variables
+before each *step*, in which it runs until it next waits, and swapped out afterwards. Code that reaches
+nothing changeable pays nothing per step.
+
+Read ``variables.py`` first, which decides what to copy. It relies on these modules:
+
+- ``places.py`` lists the variables, and ``uses.py`` finds out what the code does with each.
+- ``copies.py`` makes the copies, and ``current.py`` swaps them in.
+
+``watching.py`` asks the user to declare a variable if it is unclear whether agents are meant to share it.
+
+In this package, an *address* is an object's ``id``, and a *label* is a variable's name in messages.
 """

@@ -1,4 +1,7 @@
-"""Find the changes to an agent's copies that its code does not show, as by ``heapq.heappush``."""
+"""Find out whether agents have changed their copies of a variable, by comparing the values.
+
+The bytecode shows a change such as ``queue.append(x)``, but not one such as ``heapq.heappush(queue, x)``.
+"""
 
 import functools
 from collections.abc import Callable, Iterable, Mapping
@@ -13,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
     from vicinal.node._user_code.own_variables.places import Place
 
-# After so many steps of all agents together, only a copy whose outline changes is compared. A plain choice.
+# A full comparison is slow. It is made after each of the first steps, counted over all agents, and later only
+# if a copy's identity or length has changed. The number is arbitrary.
 _FIRST_STEPS = 64
 
 
@@ -21,12 +25,12 @@ class CopyComparison:
     """Compares agents' copies with the values from which they were made.
 
     Args:
-        originals: the source of the copies of each variable.
-        pickle: returns such a source for any value.
+        originals: for each variable, the pickled value from which its copies were made.
+        pickle: pickles any value in the same way.
         is_users: whether a class is the user's.
     Attributes:
         places: the variables to compare.
-        differing: the labels of those of which a copy has differed.
+        differing: the labels of the variables of which some copy has differed from the original.
     """
 
     def __init__(
@@ -43,7 +47,7 @@ class CopyComparison:
         self._steps = 0
 
     def watch_steps(self, variables: OwnVariables, slots: Mapping[Place, Slot]) -> None:
-        """Look at an agent's copies after each of its steps, to find a change that it undoes later."""
+        """Compare an agent's copies after each of its steps, to find even a change that it undoes later."""
         if self.places:
             outlines = {place: _outline(slots[place].value) for place in self.places}
             variables.after_step = functools.partial(self._look_after_step, slots, outlines)
@@ -68,7 +72,7 @@ class CopyComparison:
         original = self._originals[place]
         try:
             now = self._pickle(value)
-        except Exception:  # the agent has put something into it that has no pickle
+        except Exception:  # the agent has put something into it that cannot be pickled
             return False
         if now.data == original.data and now.checksums == original.checksums:
             return True
@@ -80,12 +84,12 @@ class CopyComparison:
 
 
 def _outline(value: object) -> object:
-    """Return what shows at once that a variable has another value, or has gained or lost entries."""
+    """Return a cheap summary that changes if a variable gets another object, or gains or loses entries."""
     return id(value), count_entries(value)
 
 
 def _are_alike(first: object, second: object, is_users: Callable[[type], bool]) -> bool:
-    """Compare two values without what merely reading adds, as to a ``defaultdict`` or to a frame."""
+    """Compare two values, ignoring what mere reading adds to a ``defaultdict`` or a data frame's caches."""
     if len({digest_value(x, is_users, opens_libraries=False) for x in (first, second)}) > 1:
         return False
     pairs: Any = zip(list_parts(first, is_users), list_parts(second, is_users), strict=False)

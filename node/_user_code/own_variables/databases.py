@@ -1,18 +1,18 @@
-"""Copy a database of ``sqlite3`` that is in memory. Only programs that have one import this."""
+"""Copy an in-memory database of ``sqlite3``, which cannot be pickled. This is imported only if needed."""
 
 import sqlite3
 from typing import Any
 
 
 class Connection(sqlite3.Connection):
-    """An agent's copy of a database. The agent cannot know that it would have to close it."""
+    """An agent's copy of a database. It closes itself, because the user's code does not know of the copy."""
 
     def __del__(self) -> None:
         self.close()
 
 
 def reduce_database(value: Any) -> Any:
-    """Return a recipe as ``__reduce__`` does, or ``NotImplemented`` for a file or for any other object."""
+    """Return a result for ``__reduce__``, or ``NotImplemented`` unless this is an in-memory database."""
     if type(value) not in (sqlite3.Connection, Connection):
         return NotImplemented
     _, _, file = sqlite3.Cursor(value).execute("pragma database_list").fetchone()

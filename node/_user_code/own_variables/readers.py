@@ -1,4 +1,8 @@
-"""Find the variables of the agents that the user's other code mentions, as far as it can still run."""
+"""Find the agents' variables that the user's other code can see, such as a test or a condition.
+
+If that code reads a variable of which each agent changes only its own copy, it sees no change, and a test may
+pass for that reason alone. Only code that can still run counts, so not the lines before the current call.
+"""
 
 import dis
 import functools
@@ -26,7 +30,10 @@ _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENER
 
 
 class Readers:
-    """What some code mentions, and the code that this leads to. The agents themselves are not followed.
+    """Collects the variables that some code mentions, directly or through the functions that it uses.
+
+    Add the code with ``add_functions`` or ``add_callers``, and then call ``select``. The agents' own code is
+    not followed.
 
     Args:
         with_writes: whether to count code that only assigns or adds to a variable.
@@ -46,22 +53,23 @@ class Readers:
         }
         self._followed: dict[int, object] = {id(x): x for x in entry_points if callable(x)}
         self._keys: set[object] = set()
-        self._values: set[int] = set()  # the addresses of what can change
-        self._whole: set[int] = set()  # those of the attribute tables of objects that are handed on
+        self._values: set[int] = set()  # the addresses of the mutable values that the code reaches
+        self._whole: set[int] = set()  # the addresses of the namespaces of which it may read any entry
         self._holders: dict[int, Mapping[str, Any]] = {}  # the attributes of objects, classes and modules
         self._attributes: set[str] = set()
 
     def add_functions(self, functions: Iterable[object]) -> Readers:
-        """Add code that a call has been given, such as its conditions."""
+        """Add the functions that were passed to vicinal, such as conditions."""
         for function in functions:
             self._add_value(getattr(function, "__wrapped__", function), is_whole=True)
         return self
 
     def add_callers(self, frames: Sequence[FrameType]) -> Readers:
-        """Add the rest of the functions that are under way, and what a test runner may call after them."""
+        """Add the remaining lines of the calling functions, and what a test runner may call after them."""
         names = [frame.f_code.co_name for frame in frames]
         if "PYTEST_CURRENT_TEST" in os.environ or "<module>" not in names:
-            is_test = any(name.startswith("test") for name in names)  # else a fixture, which tests follow
+            # If no caller is a test, this is a fixture, and the tests are still to come.
+            is_test = any(name.startswith("test") for name in names)
             for namespace in {id(frame.f_globals): frame.f_globals for frame in frames}.values():
                 self._add_tests(namespace, ("teardown",) if is_test else ("teardown", "test"))
         for frame in frames:
@@ -75,7 +83,7 @@ class Readers:
         self._add_uses(
             uses, frame.f_globals, {} if frame.f_locals is frame.f_globals else dict(frame.f_locals)
         )
-        if self._with_writes:  # a frame does not show its cells, so only their names tell
+        if self._with_writes:  # a frame does not expose its cells, so match them by name
             names = {use.name for use in uses} & {*code.co_cellvars, *code.co_freevars}
             self._keys.update(cell.key for cell in self._cells if cell.label in names)
 
@@ -171,7 +179,10 @@ class Readers:
 
 @functools.lru_cache(maxsize=256)
 def _list_later_uses(code: CodeType, offset: int) -> list[Use]:
-    """Return the mentions after an instruction, and those in the loops and ``with`` statements around it."""
+    """Return the uses that can still run after the instruction at this offset.
+
+    That includes earlier ones in the loops and ``with`` statements around it.
+    """
     instructions = list(dis.get_instructions(code))
     jumps = (x for x in instructions if x.opname == "JUMP_BACKWARD" and x.offset > offset)
     start = min([offset, *(jump.argval for jump in jumps)])
@@ -184,7 +195,7 @@ def _list_later_uses(code: CodeType, offset: int) -> list[Use]:
         for use in uses
         if use.site is None or (use.site[1] in positions if use.site[0] is code else use.site[0] in inner)
     ]
-    # As a block ends, its manager may look at its arguments, and at what it has given to `as`.
+    # When a `with` block ends, its context manager may read its arguments and the target of `as`.
     exits = {x.line_number for x in later if x.opname == "CALL"}
     entered = {x.line_number for x in instructions if x.opname == "LOAD_SPECIAL" and x.offset < start}
     on_lines = (x for x in uses if x.site and x.site[0] is code and x.site[1][0] in entered & exits)

@@ -1,4 +1,7 @@
-"""Copy an object of the user's part by part. Its own ways to be pickled may drop or rebuild attributes."""
+"""Copy an instance of a user's class, one attribute at a time.
+
+Its own pickling hooks, such as ``__getstate__``, may drop or rebuild attributes, so they are bypassed.
+"""
 
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Container
@@ -12,7 +15,7 @@ _HOOKS = frozenset(("__getstate__", "__setstate__", "__reduce__", "__reduce_ex__
 
 
 def reduce_users_object(value: Any, users_classes: Container[int]) -> Any:
-    """Return a recipe as ``__reduce__`` does, or ``NotImplemented`` if that of ``pickle`` will do."""
+    """Return a result for ``__reduce__``, or ``NotImplemented`` if ordinary pickling is good enough."""
     kind = type(value)
     bases = [x for x in kind.__mro__ if x.__name__ not in NEUTRAL_BASES]
     base: Any = next((x for x in bases if id(x) not in users_classes), object)

@@ -1,4 +1,8 @@
-"""Find the user's objects that no code changes. A copy of one would not be equal to it."""
+"""Find the user's objects that no code changes, so that all agents can share them.
+
+An object without ``__eq__`` is not equal to its copy. If it were copied, comparisons and look-ups that work
+in the user's program would fail between agents.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,10 +13,10 @@ from vicinal.node._user_code.shared_state.contents import list_parts
 
 
 class SettledObjects:
-    """Recognises the objects that are compared by identity, and whose attributes code only looks at.
+    """Finds the objects that are compared by identity, and whose attributes code only reads.
 
     Args:
-        kept: as for ``is_constant``. It gains the addresses of the objects that are found.
+        kept: the addresses of the objects that are never copied. Those that are found are added to it.
     """
 
     def __init__(self, places: Places, is_users_class: Callable[[type], bool], kept: set[int]) -> None:
@@ -22,7 +26,7 @@ class SettledObjects:
         self._changed_classes = {x.self_class for uses in places.attributes.values() for x in uses}
 
     def keep(self, value: object) -> list[object]:
-        """Let the settled objects in a value keep their identity, and return the new ones."""
+        """Add the unchanged objects in a value to ``kept``, and return those that were not in it before."""
         found = []
         for part in reversed(list_parts(value, self._is_users_class)):  # the inner ones first
             if id(part) not in self._kept and self._is_settled(part):

@@ -1,4 +1,8 @@
-"""Keep what no agent reads from other processes. A debug list may hold private inputs."""
+"""Hide the values that agents never read while their code is copied to other processes.
+
+The copy includes each variable that the code mentions. But a list to which agents only append, as for
+debugging, may hold all agents' private inputs from an earlier run.
+"""
 
 import contextlib
 import copy
@@ -18,7 +22,11 @@ from vicinal.node._user_code.shared_state.contents import list_parts
 
 @contextlib.contextmanager
 def hide_unread_values(paths: Sequence[str], objects: Sequence[object] = ()) -> Iterator[None]:
-    """In the ``with`` block, blank what this code only adds to, and remove what it only seems to mention."""
+    """In the ``with`` block, hide the values that this code never reads.
+
+    A variable that it only adds to is emptied or zeroed. One that merely has the name of an attribute which
+    the code mentions is removed.
+    """
     variables = Variables(paths, objects, agents=1)
     values = {note.swap: _blank_note(note) for note in variables.notes}
     values |= {place.swap: UNSET for place in _list_namesakes(variables)}
@@ -37,7 +45,7 @@ def _blank_note(note: Place) -> object:
 
 
 def _blank(value: Any, outer: set[int]) -> object:
-    """Return a value of the same shape, to which code can add in the same ways."""
+    """Return a value of the same shape without its data, to which code can still add in the same ways."""
     if type(value) in (int, float, complex, bool, str, bytes, set) or isinstance(value, np.number):
         return type(value)()
     if isinstance(value, np.ndarray):
@@ -53,7 +61,7 @@ def _blank(value: Any, outer: set[int]) -> object:
         blank = copy.copy(value)
         for key, item in value.items():
             blank[key] = _blank(item, outer)
-            # A key may be private too, and these tables do not miss it.
+            # A key may be private too. These dicts supply a missing entry themselves, so it can go.
             if type(value) is Counter or (type(value) is defaultdict and value.default_factory is type(item)):
                 del blank[key]
         return blank
@@ -61,7 +69,10 @@ def _blank(value: Any, outer: set[int]) -> object:
 
 
 def _list_namesakes(variables: Variables) -> Iterator[Place]:
-    """Yield the data of modules that is only named like an attribute, such as ``config.private``."""
+    """Yield the module variables that the code only seems to mention.
+
+    For example, ``config.private`` looks like a mention of the variable ``private`` in any reached module.
+    """
     tails = defaultdict[int, list[str]](list)  # by the address of a module's namespace
     for place in variables.places.values():
         for part in list_parts(place.read(), variables.code.is_users_class):
@@ -72,7 +83,8 @@ def _list_namesakes(variables: Variables) -> Iterator[Place]:
     for place in variables.places.values():
         holder, name = place.key
         found = [re.match(r"\.(\w+) ", tail) for tail in tails.get(holder, ())]
-        names = {match[1] if match else name for match in found}  # a module that is passed on may show all
+        # If the module itself is passed on, any of its variables may be read.
+        names = {match[1] if match else name for match in found}
         is_data = not (callable(place.read()) or type(place.read()) is ModuleType)
         if found and name not in names and is_data and not variables.code.mentions_global(holder, name):
             yield place

@@ -1,4 +1,8 @@
-"""Pass a test's change of a value on to an agent's copy, of which the agent may hold any part."""
+"""Apply a change that a test makes between the steps of a simulation to an agent's copy of the variable.
+
+The copy cannot simply be replaced: the agent may have changed it too, and may hold references to its parts.
+So the change is merged into it in place.
+"""
 
 import queue
 from collections import deque
@@ -11,10 +15,10 @@ from vicinal.node._user_code.own_variables.copies import Copies, is_constant
 
 
 class Update:
-    """One change of one copy. What the test has left alone stays as the agent has made it.
+    """Merges one change into one agent's copy. The parts that the test has not changed stay as they are.
 
     Args:
-        kept: as for ``is_constant``.
+        kept: the addresses of the objects that are never copied.
         pickle: returns the ``Copies`` of a value, by which values are compared.
     """
 
@@ -24,7 +28,10 @@ class Update:
         self._done: set[int] = set()
 
     def apply(self, own: Any, before: Any, after: Any) -> Any:
-        """Make the change from ``before`` to ``after`` in ``own``, and return that, or else ``after``."""
+        """Make the change from ``before`` to ``after`` in the agent's copy ``own``, and return ``own``.
+
+        If it cannot be changed in place, return ``after`` instead.
+        """
         if id(own) in self._done or self._are_equal(before, after):
             return own
         if not type(own) is type(before) is type(after) or is_constant(own, self._kept):
@@ -34,7 +41,7 @@ class Update:
             self._update_dict(own, before, after)
         elif isinstance(own, list | deque):
             self._update_sequence(own, list(before), list(after))
-        elif isinstance(own, queue.Queue):  # its locks must stay together
+        elif isinstance(own, queue.Queue):  # change only the items, because its conditions share one lock
             self._update_sequence(own.queue, list(before.queue), list(after.queue))
             own.unfinished_tasks += after.unfinished_tasks - before.unfinished_tasks
         elif isinstance(own, set):
@@ -61,7 +68,8 @@ class Update:
                 own[key] = item
 
     def _update_sequence(self, own: list[Any] | deque[Any], before: list[Any], after: list[Any]) -> None:
-        if self._are_equal(before, after[: len(before)]):  # the agent may have taken the earlier items
+        # The test only appended; the agent may have removed earlier items.
+        if self._are_equal(before, after[: len(before)]):
             own.extend(after[len(before) :])
             return
         if len(own) == len(before) == len(after):

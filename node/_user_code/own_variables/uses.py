@@ -1,8 +1,14 @@
 """Read from a function's bytecode what it does with each name.
 
-The instructions of ``curves[i].append(x)`` all begin at one place in the source. Those after the name's own
-are spelled as a short text, its *tail*, here ``G.append (;``. Whatever is not recognised counts as a use that
-may change the value and may depend on it, so that each agent gets a copy.
+To decide whether a variable needs a copy, vicinal must know whether code changes it, reads it, or only adds
+to it. The instructions that follow the load of a name tell that. They are easy to find, because all
+instructions for an expression such as ``curves[i].append(x)`` begin at the same line and column.
+
+These instructions are written as a short text, the *tail* of the use, which regular expressions can classify.
+The tail of ``curves`` above is ``G.append (;``: get an item, get the attribute ``append``, call it, and
+discard the result. ``_LETTERS`` has the alphabet, and ``?`` stands for any other instruction.
+
+A use that is not recognised is assumed to change the value and to depend on it, so each agent gets a copy.
 """
 
 import dis
@@ -36,13 +42,13 @@ _LETTERS = {
     "RETURN_VALUE": "R",  # of a lambda
     "BINARY_SLICE": "G",
     "DELETE_SUBSCR": "D",
-}  # and "G" gets an item, "A" is an operator such as `+=`, and ".name " gets an attribute
+}  # also "G" gets an item, "A" is an operator such as `+=`, and ".name " gets an attribute
 ADDING_METHODS = ("append", "appendleft", "add", "extend", "update", "put", "put_nowait")
 _STORING_METHODS = {f".{name} " for name in (*ADDING_METHODS, "setdefault")}
-# "H" is a call of one of those that hands over the value of a variable, which its owner may still read.
+# "H" replaces "(" if one of those methods is given a variable's value, which its owner may still read.
 _STEP = r"G|\.setdefault [(H]|\.\w+ "
 _PATH = rf"(?:{_STEP})*?"
-# A call that can return an entry, or raise because of one, is a read. These do neither.
+# A call that can return an entry, or raise because of one, reads the value. These calls do neither.
 _ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|set) [(H]"
 _READS_AND_WRITES = r"\.(?:pop\w*|remove|setdefault|insert|sort|reverse|fill) [(H]"
 _NOTE = re.compile(rf"({_PATH})({_ADDS}[;R]|\.setdefault [(H];|\.(?:append|appendleft|extend) |A[S=]|S)")
@@ -57,12 +63,12 @@ class Use(NamedTuple):
 
     Attributes:
         owner: for an attribute, the name before the dot, or "" if there is none.
-        tail: what follows, or "=" for an assignment.
-        stores_literal: whether what it assigns is new, such as ``[]``, so that no other name leads to it.
+        tail: what is done with the value, in the letters of this module, or "=" for an assignment.
+        stores_literal: whether it assigns a new object, such as ``[]``, to which no other name refers.
         site: the code in which it stands, and its line and column.
-        passed_to: if it is an argument, the name that is called, and its position or keyword.
-        stored_as: if it is assigned to an attribute of ``self``, the name of that.
-        alias: if it is assigned to a local variable, the name of that.
+        passed_to: if it is an argument, the name of the called function, and the position or keyword.
+        stored_as: if it is assigned to an attribute of ``self``, the name of that attribute.
+        alias: if it is assigned to a local variable, the name of that variable.
         self_class: if a method assigns to an attribute of ``self``, the qualified name of its class.
     """
 
@@ -82,7 +88,7 @@ class Use(NamedTuple):
         return self.owner in owners if self.self_class is None else self.self_class in classes
 
     def followed_by(self, inner: Use) -> Use:
-        """Return this use, continued by one of the variable that gets its value."""
+        """Combine this use with a later use of the variable or parameter that receives its value."""
         return inner._replace(
             scope=self.scope,
             name=self.name,
@@ -98,23 +104,23 @@ class Use(NamedTuple):
 
     @property
     def adds(self) -> bool:
-        """Whether it changes the variable or its value, and learns nothing from that."""
+        """Whether it changes the variable or its value without reading anything, as ``append`` does."""
         return self.assigns or bool(_NOTE.match(self.tail))
 
     @property
     def writes(self) -> bool:
-        """Whether it visibly changes the variable or its value."""
+        """Whether the bytecode shows that it changes the variable or its value."""
         return self.assigns or bool(_WRITE.match(self.tail))
 
     @property
     def looks(self) -> bool:
-        """Whether it leaves a container of constants as it is, and hands it to nobody."""
+        """Whether it only reads a container, as by indexing or iterating, and does not pass it on."""
         return bool(_LOOK.match(self.tail))
 
 
 def only_add(uses: Sequence[Use]) -> bool:
-    """Return whether code only adds to a variable, so that nothing in it can come back to an agent."""
-    changed, stored_in = set[str](), set[str]()  # the paths of parts of the value
+    """Return whether code only adds to a variable, so that no agent can learn what another has added."""
+    changed, stored_in = set[str](), set[str]()  # the beginnings of tails, which lead to parts of the value
     for use in uses:
         if use.assigns or (use.tail == "N" and not any(x.assigns for x in uses)):
             continue
@@ -127,7 +133,8 @@ def only_add(uses: Sequence[Use]) -> bool:
             return False
         if action.endswith(("H;", "HR")) or (action == "S" and not use.stores_literal):
             stored_in.add(path)
-    # After `box = mine` or `boxes[i] = mine`, what another agent adds would change a local variable.
+    # After `box = mine` or `boxes[i] = mine`, another agent that adds to the box would change this agent's
+    # `mine`.
     if changed and any(use.assigns and not use.stores_literal for use in uses):
         return False
     return bool(uses) and not any(x != path and x.startswith(path) for x in changed for path in stored_in)
@@ -192,7 +199,11 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
 
 
 def _is_stored_back(instructions: Sequence[dis.Instruction], end: int, load: dis.Instruction) -> bool:
-    """Recognise ``counts[key] = counts.get(key, 0) + 1``, whose sum ends at this index."""
+    """Return whether a sum is stored where it was read, as in ``counts[key] = counts.get(key, 0) + 1``.
+
+    Args:
+        end: the index of the sum's last instruction.
+    """
     stores = [x for x in instructions if x.opname.startswith("STORE") and x.line_number == load.line_number]
     target = instructions[end + 1 : end + 2 + (load.opname == "LOAD_ATTR")]
     return len(stores) == 1 and target[-1].argval == load.argval
@@ -200,7 +211,7 @@ def _is_stored_back(instructions: Sequence[dis.Instruction], end: int, load: dis
 
 def _find_alias(instructions: Sequence[dis.Instruction], k: int) -> str | None:
     match instructions[k : k + 2]:
-        # In `f(x := log)`, a copy lies between them.
+        # In `f(x := log)`, a COPY instruction lies between the two, and the value is also passed on.
         case [value, store] if store.opname in ("STORE_FAST", "STORE_DEREF"):
             return str(store.argval) if store.offset == value.end_offset else None
     return None
@@ -218,7 +229,7 @@ def _find_callee(instructions: Sequence[dis.Instruction], k: int) -> tuple[str, 
     starts = [_find_start(instruction) for instruction in instructions]
     if (start := starts[k] or starts[k - 1]) is None:
         return None
-    # What takes the value is the next instruction that does not begin after it in the source.
+    # The value is consumed by the next instruction that does not begin after it in the source.
     end = next((j for j in range(k + 1, len(starts)) if (x := starts[j]) is not None and x <= start), k)
     end += instructions[end].opname == "LOAD_CONST"  # the keywords of a call begin where it does
     call = instructions[end]
@@ -230,7 +241,7 @@ def _find_callee(instructions: Sequence[dis.Instruction], k: int) -> tuple[str, 
     keywords = instructions[end - 1].argval if call.opname == "CALL_KW" else ()
     if len(callee) != 1 + bool(keywords) or callee[0].opname not in ("LOAD_GLOBAL", "LOAD_DEREF"):
         return None
-    later = 0  # the arguments after this one, each of which is skipped back to its first instruction
+    later = 0  # count the arguments after this one, going backwards from the call
     j = end - 1 - bool(keywords)
     while j > k:
         first = j if starts[j] is None else starts.index(starts[j], k)
@@ -245,7 +256,7 @@ def _list_instructions(code: CodeType) -> list[dis.Instruction]:
     """Return the instructions that matter. One that handles two local variables is split in two."""
     instructions = []
     pairs = itertools.pairwise([*dis.get_instructions(code), None])
-    # In `table or {}`, the copy shows that the value goes on after its test.
+    # In `table or {}`, keep the COPY before TO_BOOL. It shows that the value is used after the test.
     fused = [
         x for x, y in pairs if x and (x.opname not in _IGNORED_OPERATIONS or (y and y.opname == "TO_BOOL"))
     ]
@@ -256,7 +267,8 @@ def _list_instructions(code: CodeType) -> list[dis.Instruction]:
             instructions.append(instruction)
             continue
         first, second = instruction.argval
-        # The second has lost its position. In `table[key] = x`, it is the one that the assignment lacks.
+        # The second variable has no source position of its own. In `table[key] = x`, take that of the
+        # assignment, at which no other load begins.
         later = (x for x in fused[k + 1 : k + 6] if _find_start(x) not in loaded_at)
         positions = next((x.positions for x in later if _spell(x) != "?"), None)
         instructions += [

@@ -1,6 +1,8 @@
 """Find the assignments to a global variable in the text of a module, a script or a notebook's cells.
 
-A statement that changes a variable in place, such as ``RATES.append(3)``, counts as an assignment too.
+``code_digest.py`` hashes their text in place of the variable's value, which may differ each time that the
+same script runs. A statement that changes a variable in place, such as ``RATES.append(3)``, counts as an
+assignment too.
 """
 
 import ast
@@ -20,7 +22,7 @@ _CHANGES_ITS_ARGUMENT = re.compile(r"shuffle|fill_diagonal|set_(node|edge)_attri
 
 
 class Assignment(NamedTuple):
-    """One target of a statement, with what it gets.
+    """One target of an assignment, and what is assigned to it.
 
     Attributes:
         variable: a global's name, or ``Class.name`` in the body of a class.
@@ -28,9 +30,10 @@ class Assignment(NamedTuple):
         text: the assignment with the conditions above it, without comments and layout.
         reads: the global variables that it reads.
         attributes: the attributes that it mentions.
-        is_computed: whether it calls, imports, accumulates or sets a flag. The variable may then have
-            another value each time that the same text runs.
-        is_constant: whether it mentions no variable. In a function, that sets a flag.
+        is_computed: whether it calls, imports or accumulates, or sets a flag inside a function. The variable
+            may then have another value each time that the same text runs.
+        is_constant: whether it mentions no variable. Inside a function, such an assignment counts as setting
+            a flag.
         is_loop: whether the target is the variable of a loop.
         accumulates: whether it builds on the variable's earlier value, so that a loop above it counts.
         module: the module from which it imports, if any.
@@ -75,7 +78,12 @@ def _index_assignments(source: str) -> dict[str, list[Assignment]]:
 
 
 def _find_assignments(tree: ast.AST, prefix: str, local: frozenset[str]) -> Iterator[Assignment]:
-    """Yield those below a node. ``prefix`` names the class around it, and ``local`` a function's names."""
+    """Yield the assignments to globals below a node.
+
+    Args:
+        prefix: the name of the enclosing class with a dot, or "".
+        local: the local variables of the enclosing functions.
+    """
     for node in ast.iter_child_nodes(tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             for found in _find_assignments(node, "", local | _list_local_names(node)):
@@ -96,16 +104,16 @@ def _find_assignments(tree: ast.AST, prefix: str, local: frozenset[str]) -> Iter
 
 
 def _add_condition(found: Assignment, block: ast.AST, local: frozenset[str]) -> Assignment:
-    """Add the head of the block around an assignment, if that decides the variable's value."""
+    """Add the condition or iterable of the enclosing block to an assignment, if it affects the value."""
     match block:
         case ast.If(head) | ast.While(head):
             pass
         case ast.For(iter=head) if found.accumulates and not _has_sweep(block):
-            pass  # a loop over sweeps may gain values
+            pass  # except around `sweep`, where adding values to the loop must not change the digest
         case _:
             return found
     names = {node.id for node in ast.walk(head) if isinstance(node, ast.Name)}
-    if "__name__" in names:  # a script gets this guard for the sake of `jobs`
+    if "__name__" in names:  # adding the `__main__` guard, which `jobs` may need, must not change the digest
         return found
     return found._replace(text=f"{ast.unparse(head)}: {found.text}", reads=found.reads | (names - local))
 
@@ -158,7 +166,7 @@ def _read_statement(node: ast.AST) -> Iterator[Assignment]:
 
 
 def _read_change(call: ast.Call) -> Iterator[Assignment]:
-    """Yield an assignment if a call changes a variable in place. Its target has the function's name."""
+    """Yield an assignment if a call changes a variable in place. Its target is ``variable.function``."""
     name = _name_call(call)
     if _CHANGES_ITS_ARGUMENT.fullmatch(name) and call.args:
         changed = call.args[0]
@@ -167,11 +175,12 @@ def _read_change(call: ast.Call) -> Iterator[Assignment]:
     else:
         return
     for found in _pair_up(ast.Attribute(changed, name), call):
-        yield found._replace(reads=found.reads - {found.variable})  # so that a cell may run again
+        # Without the variable in `reads`, a cell that runs again replaces this assignment.
+        yield found._replace(reads=found.reads - {found.variable})
 
 
 def _pair_up(target: ast.expr, value: ast.expr) -> Iterator[Assignment]:
-    """Yield an assignment for each part of a target, so that none has the text of another's value."""
+    """Yield one assignment for each part of a target such as ``a, b``, with only that part's value."""
     match target, value:
         case ast.Tuple(targets), ast.Tuple(values) if len(targets) == len(values):
             for pair in zip(targets, values, strict=True):
@@ -180,7 +189,7 @@ def _pair_up(target: ast.expr, value: ast.expr) -> Iterator[Assignment]:
             for position, part in enumerate(targets):
                 yield from _pair_up(part, ast.Subscript(value, ast.Constant(position)))
         case _ if _name_call(value) == "sweep":
-            # The call of a sweep may gain seeds and values.
+            # Ignore the arguments of a sweep: adding seeds or values must not change the digest.
             yield from _pair_up(target, ast.Call(ast.Constant(...)))
         case _:
             root = target

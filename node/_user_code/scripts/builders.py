@@ -1,4 +1,7 @@
-"""Build the values that have no expression of their own. A written module copies these functions."""
+"""Helpers that rebuild values for which Python has no literal.
+
+``source_module.py`` copies their source text into the module that it writes, so they must import nothing.
+"""
 
 
 def restore_instance(cls: type, /, **attributes: object) -> object:

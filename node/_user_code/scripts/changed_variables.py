@@ -1,8 +1,8 @@
 """Find the variables of the user's modules that the script has changed.
 
-The script's text shows only the names that it assigns to, and ``self.rate = 1`` does not change
-``model.rate``. So a variable of such a name is compared with its value after an import in a new process.
-Unlike that of ``fresh_import``, this process has the program's folder, arguments and environment.
+The script's text shows only which names it assigns to, and an assignment to ``self.rate`` need not change
+``model.rate``. So each variable with such a name is compared with its value after an import in a new process.
+That process has the program's folder, arguments and environment, unlike the one of ``fresh_import.py``.
 """
 
 import importlib
@@ -23,7 +23,7 @@ type ModuleVariable = tuple[str, str]
 
 
 def list_changed_variables(variables: Collection[ModuleVariable]) -> list[ModuleVariable]:
-    """Return those whose name the script assigns to, and to which a new import gives another value."""
+    """Return the variables whose name the script assigns to, and which differ after a new import."""
     assigned = list_names_in_targets(vars(sys.modules["__main__"])) if variables else set()
     return list_unlike_import(sorted({(module, name) for module, name in variables if name in assigned}))
 

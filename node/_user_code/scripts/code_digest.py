@@ -1,12 +1,14 @@
-"""A digest of a value and of the user's code in it, which is the same in the next process or notebook cell.
+"""Hash a value and the user's code in it, to tell whether earlier results still belong to this code.
 
-A pickle will not do: it holds line numbers, file names and random ids, and lists a set in the order of the
-process. Nor will the digests of ``shared_state``, which only sample large values and do not follow code.
+The digest must stay the same when an unchanged script or notebook cell runs again. A pickle will not do: it
+holds line numbers, file names and random ids, and lists a set in an order that depends on the process. Nor
+will the digests of ``shared_state``, which only sample large values and do not follow code. So this hashes:
 
-A function counts with its bytecode, which is its text without comments and layout, and with its defaults and
-closure. A module of the user's counts with its file. A global variable counts with the text of its
-assignments and not with their result, which may differ each time, as in ``START = time.time()``. Its value
-counts only if it has no assignment, or is a number or text that no call has computed.
+- of a function, its bytecode, which ignores comments and layout, and its defaults and closure;
+- of a user's module, its file;
+- of a global variable, the text of its assignments. Their result may differ each time, as in
+  ``START = time.time()``. So the value is hashed only if there is no assignment, or if it is a number or a
+  string that no call has computed.
 """
 
 import contextlib
@@ -44,7 +46,7 @@ from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, read
 from vicinal.node._user_code.source_files import is_user_file, is_users_module, is_vicinal_file
 
 _NUMBERS = frozenset({bool, int, float, complex, type(None)})
-_MARSHAL_VERSION = 2  # later ones record which equal values are one object
+_MARSHAL_VERSION = 2  # later versions encode whether equal values are the same object
 _CODE_PARTS = (
     *("co_code", "co_consts", "co_names", "co_varnames", "co_freevars", "co_cellvars", "co_flags"),
     *("co_argcount", "co_posonlyargcount", "co_kwonlyargcount", "co_exceptiontable"),
@@ -71,15 +73,17 @@ class Digest:
 
     Attributes:
         text: the hash of the value, with the functions and classes that it holds.
-        reached: the hash of each variable, function and module of the user's that those reach, by its name.
+        reached: name -> hash, for each of the user's variables, functions and modules that the value's code
+            reaches.
         names: the global variables and attributes that the user's code mentions.
-        texts: the strings and paths that were met.
+        texts: the strings and paths in the value and its code.
         names_in_functions: those of ``names`` that its functions mention, and not only its assignments.
         modules: the names of the modules that it holds, names or was defined in.
-        imports: those that it may import. Only their files count, since they may not be loaded yet.
+        imports: the modules that it may import. Only their files are hashed, since they may not be loaded
+            yet.
         variables: the variables that it reads, by their names in ``reached``.
         has_users_code: whether the value holds a function or class of the user's.
-        is_complete: False if some object, such as a lock, could count only by its type.
+        is_complete: False if only the type of some object, such as a lock, could be hashed.
     """
 
     text: str = ""
@@ -100,7 +104,7 @@ class Digest:
                 self.variables.setdefault(_label_variable(scope, name), _Variable(scope, name, scope[name]))
 
     def hash_current_values(self) -> str | None:
-        """Return the hash of what the variables hold now, or None if that does not tell all values apart."""
+        """Return the hash of the variables' current values, or None if some part could not be hashed."""
         values = Digest()
         text = _hash([variable.value for variable in self.variables.values()], values)
         return text if self.is_complete and values.is_complete else None
@@ -184,7 +188,7 @@ def _hash_assignments(scope: Mapping[str, Any], assignments: list[Assignment], d
 
 
 def _is_computed(scope: Mapping[str, Any], assignments: list[Assignment], seen: set[str]) -> bool:
-    """Return whether a call or another module has a part in these assignments, or in what they read."""
+    """Return whether these assignments, or those of the variables they read, use a call or a module."""
     if any(assignment.is_computed for assignment in assignments):
         return True
     names = {name for assignment in assignments for name in assignment.reads} - seen
@@ -229,12 +233,13 @@ def _list_code(value: object) -> list[Any]:
 
 
 class _Walker:
-    """Feeds a hash with all that a value holds, and notes in a digest what its code mentions."""
+    """Walks through a value and hashes its parts. It notes in a ``Digest`` what the code in it mentions."""
 
     def __init__(self, digest: Digest) -> None:
         self._digest = digest
         self.sha = hashlib.sha256()
-        # By id, the number of each object so far. The entry also keeps that id from being used again.
+        # id -> (number, object) for the objects seen so far. Holding an object keeps its id from being
+        # reused.
         self._seen: MutableMapping[int, tuple[int, object]] = {}
         self._count = 0
 
@@ -265,7 +270,8 @@ class _Walker:
         module, colon, name = text.partition(":")
         if text.startswith(SCRIPT_PREFIX):
             with contextlib.suppress(ValueError):  # it only looks like such a name
-                self.add(import_object(text))  # a closure's name may be another in the next cell
+                # Hash the object, since a closure may get another name in the next cell.
+                self.add(import_object(text))
                 return
         elif colon and name.isidentifier():
             self._digest.modules.add(module)
@@ -351,7 +357,7 @@ class _Walker:
         self.add(tuple(getattr(code, part) for part in parts))
 
     def _add_name(self, definition: Any) -> bool:
-        """Add the name of a function or class, and return whether that is all, as for a library's."""
+        """Hash the name of a function or class. Return True if that is enough, as for a library's."""
         module = str(definition.__module__)
         self._write((module, definition.__name__))
         if not is_users_module(module):
@@ -365,7 +371,7 @@ class _Walker:
             return
         scope = getattr(sys.modules.get(cls.__module__), "__dict__", {})
         own = {name: x for name, x in vars(cls).items() if not _DERIVED_ATTRIBUTE.fullmatch(name)}
-        if _is_in_module(cls):  # its file has the rest
+        if _is_in_module(cls):  # the other attributes are covered by the hash of its file
             own = {name: x for name, x in own.items() if hasattr(type(x), "__get__") or callable(x)}
         for name in list(own) if is_users_module(cls.__module__) else ():
             variable = _Variable(scope, f"{cls.__qualname__}.{name}", own[name])
@@ -380,7 +386,8 @@ class _Walker:
         code, scope = function.__code__, function.__globals__
         cells = [*map(read_cell, function.__closure__ or ())]
         state = [function.__defaults__, function.__kwdefaults__, cells, vars(function)]
-        body = code.co_name if is_vicinal_file(code.co_filename) else code  # the version covers vicinal's
+        # vicinal's own code is covered by its version number.
+        body = code.co_name if is_vicinal_file(code.co_filename) else code
         self.add((body, _list_code(state) if _is_in_module(function) else state))
         if is_user_file(code.co_filename) or is_users_module(scope.get("__name__")):
             self._digest.has_users_code = True

@@ -1,7 +1,8 @@
-"""Reduce an object to a digest that its twin in another module and process shares.
+"""Hash an object so that an equal one in another module and process has the same digest.
 
-Unlike the digests behind the notices on shared state, these cover all of a value, and the code of the user's
-functions and classes wherever it stands in a file.
+This checks that a new import gives the same values as the program has. Unlike the digests of
+``shared_state``, these cover all of a value. They also cover the code of the user's functions and classes,
+but not its position in a file.
 """
 
 import copyreg
@@ -25,12 +26,13 @@ from vicinal.node._user_code.shared_state.variables import read_cell
 from vicinal.node._user_code.source_files import is_users_module
 
 SCALARS = (bool, int, float, complex, str, bytes, type(None))
-# Some functions of these modules do not know their module, since they are methods or written in C.
+# Some functions of these modules have no usable ``__module__``, since they are methods or written in C.
 _ANONYMOUS_HOMES = ("random", "numpy", "numpy.random", "scipy.special")
-# These depend on the place of a function, such as whether its own cell imports a module that it calls.
+# These instructions depend on the code around a function, such as whether the same cell imports a module that
+# the function calls.
 _INCIDENTAL_STEPS = ("PUSH_NULL", "NOP", "NOT_TAKEN", "EXTENDED_ARG", "JUMP_FORWARD")
 _LAST_STEPS = ("RETURN_VALUE", "RAISE_VARARGS", "RERAISE")
-# Python keeps its own books under such names, and evaluates the hints of a class in `__annotate_func__`.
+# Python's own members of a class, such as `__annotate_func__`, which evaluates its hints.
 _INTERNAL_MEMBER = re.compile(r"__\w+__|_abc_\w+")
 
 
@@ -69,7 +71,8 @@ def digest_object(value: object) -> str:
 
 class _Digester:
     def __init__(self) -> None:
-        self._known: dict[int, tuple[object, str]] = {}  # the objects keep their ids in use
+        # By id; holding the objects keeps their ids from being reused.
+        self._known: dict[int, tuple[object, str]] = {}
 
     def digest(self, value: Any) -> str:
         if type(value) in SCALARS:
@@ -103,9 +106,10 @@ class _Digester:
 
 
 def _list_steps(code: CodeType) -> list[object]:
-    """Return the parameters of some code, and its instructions from each branch to the next.
+    """Return the parameters and instructions of some code, in a form that ignores the compiler's layout.
 
-    Plain jumps are followed, since the compiler replaces some of them by a copy of their target.
+    The instructions are listed from each branch to the next. Unconditional jumps are followed, since the
+    compiler replaces some of them by a copy of their target.
     """
     bytecode: Any = dis.Bytecode(code)
     steps = list(bytecode)
@@ -148,10 +152,11 @@ def _list_instance_parts(value: Any) -> Iterable[object]:
     if issubclass(kind, getattr(sys.modules.get("networkx"), "Graph", ())):  # it caches its views
         senders = {node: list(others) for node, others in getattr(value, "pred", {}).items()}
         return value.graph, dict(value.nodes(data=True)), dict(value.adjacency()), senders
-    if is_pandas(value, "DataFrame", "Series"):  # it caches columns, and merges its blocks when it likes
+    # Its pickle varies, since pandas caches columns and merges its blocks at any time.
+    if is_pandas(value, "DataFrame", "Series"):
         frame = value if value.ndim == 2 else value.to_frame()
         return frame.to_dict("tight"), list(map(str, frame.dtypes))
-    if kind is functools.partial:  # its pickle shows whether anyone has looked at its `__dict__`
+    if kind is functools.partial:  # its pickle changes once anyone has read its `__dict__`
         return value.func, value.args, value.keywords, vars(value)
     if kind is property:
         return value.fget, value.fset
@@ -169,6 +174,6 @@ def _list_pickled_parts(value: Any) -> Iterable[object]:
             reduce = copyreg.dispatch_table.get(kind)
             recipe = value.__reduce_ex__(4) if reduce is None else reduce(value)
             return [list(part) if isinstance(part, Iterator) else part for part in recipe]
-        except Exception:  # locks and the like refuse with any exception, and have only their text
+        except Exception:  # locks and the like raise any exception; use their `repr`
             pass
     return [re.sub(r"0x\w+|\w+\.(?=[A-Za-z_])", "", repr(value))]  # without addresses and modules

@@ -1,4 +1,8 @@
-"""Copy a script's code, and say in the user's names what goes with it or what stands in the way."""
+"""Copy a script's code, with the values that it uses, for other processes.
+
+``pickler.py`` does the pickling. If that fails, its error names only a type, so this module finds the user's
+variable that is the cause.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from types import FunctionType
@@ -18,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.node._user_code.script_copy import ScriptCopy
     from vicinal.node._user_code.scripts.shared_parts import SharedParts
 
-# Every process would get a larger value although its import makes it too, so a new import is asked first.
+# On this machine, a value up to this size is simply sent. A larger one is first compared with a new import.
 _SMALL_VALUE_BYTES = 2**20
 
 
@@ -30,8 +34,7 @@ def copy_script_code(
     values_of: Sequence[str] = (),
     for_other_machines: bool = False,
 ) -> ScriptCopy | None:
-    """Copy the objects that are named ``__main__:name``, with their current values. Return None if there are
-    none.
+    """Copy the objects named ``__main__:name`` with their current values, or return None if there are none.
 
     Args:
         input_tables: the tables of all agents' private inputs, which the code must not reach.
@@ -45,7 +48,7 @@ def copy_script_code(
     objects |= {f"class {find_name(cls)}": cls for cls in classes}
     tables = [table for table in input_tables if not isinstance(table, str | None)]
     entry_points = list(objects.values())
-    # Following the code also completes its lazy imports, which have no pickle.
+    # Following the code also resolves its lazy imports, which cannot be pickled.
     code = AgentCode(values_of, entry_points)
     if values_of and (current := find_current_values(code, tables, for_other_machines=for_other_machines)):
         objects["current values"] = current
@@ -63,8 +66,9 @@ def find_current_values(
     """Return the values of the user's modules that some code mentions, as far as they can be sent.
 
     Args:
-        for_other_machines: whether to leave out every value that an import makes too. The import there must
-            make its own, or ``Path(__file__).with_name("data.csv")`` would lead to this machine's folder.
+        for_other_machines: whether to leave out every value that an import gives too. The other machine must
+            compute those itself, or ``Path(__file__).with_name("data.csv")`` would lead to this machine's
+            folder.
     """
 
     def can_send(value: object, max_bytes: int | None) -> bool:
@@ -103,7 +107,8 @@ def copy_value(
     Raises:
         UserError: naming what cannot be copied.
     """
-    from vicinal.node._user_code.scripts.pickler import (  # code in modules needs neither
+    # Imported here, since only a script's code needs them.
+    from vicinal.node._user_code.scripts.pickler import (
         NotCopyable,
         ScriptPickler,
     )

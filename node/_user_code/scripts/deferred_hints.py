@@ -1,4 +1,8 @@
-"""Read the type hints of a script for its copy. Python evaluates them only on demand."""
+"""Prepare the type hints of a script's functions and classes for copying.
+
+Python evaluates hints only when they are read. So a script that runs well may have hints that raise an
+exception as soon as cloudpickle reads them.
+"""
 
 import annotationlib
 from types import FunctionType

@@ -1,4 +1,8 @@
-"""Tell what a piece of source text reads, and whether it would give a live value on any machine."""
+"""Analyse the source text that ``source_module.py`` writes: which names it reads, and what it evaluates to.
+
+An assignment such as ``RATE = 1 / 3`` is more readable than its value. But it may be copied only if it would
+give the variable's current value on any machine.
+"""
 
 import ast
 import dis
@@ -13,7 +17,7 @@ from typing import Any
 from vicinal.node._user_code.scripts.comparison import SCALARS, digest_object
 from vicinal.node._user_code.scripts.sources import list_nodes
 
-# Expressions that use only these are evaluated again: they read no file, clock or shared random generator.
+# An expression that uses only these is safe to evaluate again: it reads no file, clock or shared generator.
 _REPEATABLE = re.compile(
     r"(math|typing|collections|enum|re|fractions|decimal|string|operator)(\..*)?|logging(\.getLogger)?"
     r"|builtins\.(float|int|str|bool|bytes|set|frozenset|dict|list|tuple|range|min|max|abs|round|pow)"
@@ -25,7 +29,7 @@ _GLOBAL_ACCESSES = ("LOAD_NAME", "LOAD_GLOBAL", "STORE_GLOBAL", "LOAD_FROM_DICT_
 
 
 def list_globals(text: str, *, at_import: bool = False) -> list[str]:
-    """Return the global names that some code uses, or only those outside the bodies of functions."""
+    """Return the global names that some code uses. With ``at_import``, skip the bodies of functions."""
 
     def walk(code: CodeType) -> Iterator[str]:
         own = set()
@@ -39,7 +43,7 @@ def list_globals(text: str, *, at_import: bool = False) -> list[str]:
                 if not (at_import and is_function):
                     yield from walk(step.argval)
 
-    with warnings.catch_warnings(action="ignore"):  # Python gave them when it ran the script
+    with warnings.catch_warnings(action="ignore"):  # Python has shown these warnings when it ran the script
         code = compile(text, "<written>", "exec", dont_inherit=True, optimize=0)
     return list(dict.fromkeys(walk(code)))
 
@@ -75,7 +79,7 @@ def list_quoted_hints(definition: ast.AST) -> list[str]:
 
 
 def reads_no_data(expression: ast.expr, scope: Mapping[str, Any]) -> bool:
-    """Return whether the variables in an expression are only modules, code and single values."""
+    """Return whether the variables in an expression are only modules, callables and scalars."""
     values = (scope.get(node.id) for node in ast.walk(expression) if isinstance(node, ast.Name))
     return all(type(x) in SCALARS or isinstance(x, ModuleType) or callable(x) for x in values)
 

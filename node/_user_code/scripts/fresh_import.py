@@ -1,6 +1,8 @@
-"""Import the code of a project as a container would, and compare its variables with the live ones.
+"""Check that containers will get the same values as the program has, before ``vicinal.compose`` returns.
 
-The import runs in a new process, without this program's folder, arguments and environment.
+The files that it writes may give other values when imported, for example if they read an environment
+variable. So they are imported in a new process, without this program's folder, arguments and environment, and
+the variables there are compared with the live ones.
 """
 
 import functools
@@ -37,7 +39,7 @@ def list_unequal_imports(
 ) -> list[tuple[str, str]]:
     """Return the variables to which an import of these files does not give their live values.
 
-    Each comes with "", or with ".name" for an attribute of a class.
+    Each is a pair of its ``module:name`` and either "", or ".name" if an attribute of a class differs.
 
     Args:
         variables: the live values by ``module:name``.
@@ -72,7 +74,10 @@ def list_unequal_imports(
 
 
 def _digest_variable(value: object) -> dict[str, str]:
-    """Return the digest of a value under "", after those of a class's attributes, which errors can name."""
+    """Return the digests of a class's data attributes under ".name", and that of the value under "".
+
+    The attributes come first, so that an error can name the one that differs.
+    """
     if _is_dispatcher(value):  # the rest of it is a cache, which calls have filled
         value = dict(vars(value)["registry"])
     members = list_members(value) if isinstance(value, type) and is_users_module(value.__module__) else {}
@@ -130,7 +135,8 @@ def _watch_files(folder: Path, errors: list[str], event: str, arguments: tuple[A
     if Path(file).is_relative_to(folder) or file.startswith(_SYSTEM_FOLDERS) or is_library_path(file):
         return
     if not (arguments[2] & (os.O_WRONLY | os.O_RDWR) or os.path.isfile(file)):
-        return  # the import fails, or takes a default that the comparison sees
+        # The file is missing here too, so the import fails or takes a default, which the comparison sees.
+        return
     for frame in traceback.StackSummary.extract(traceback.walk_stack(sys._getframe()), lookup_lines=False):
         if frame.filename.startswith("<frozen importlib"):
             return  # a library is being imported

@@ -1,4 +1,8 @@
-"""Keep the workers of a process pool from running a script again that has no ``__main__`` guard."""
+"""Keep the workers of a process pool from running a script again that has no ``__main__`` guard.
+
+A new worker of ``multiprocessing`` imports the main script. Without ``if __name__ == "__main__":``, it would
+repeat all that the script does. So such a script is hidden while workers start.
+"""
 
 import ast
 import contextlib
@@ -13,7 +17,8 @@ from types import ModuleType
 # A line that may belong to a guard. A comment does not, nor does a label such as "__main__:mix".
 _GUARD_TEXT = re.compile(rb"^(?![ \t]*#).*(_main__(?!:)|parent_process|current_process)", re.MULTILINE)
 _WORKER_NAMES = frozenset(("__mp_main__", "parent_process", "current_process"))
-_hiding_lock = threading.Lock()  # or a second thread would take the stand-in for the script, and restore that
+# Without it, a second thread could take the empty module for the script, and restore that one.
+_hiding_lock = threading.Lock()
 
 
 def is_script_unguarded() -> bool:
@@ -46,7 +51,7 @@ def _has_guard(source: bytes) -> bool:
     if _GUARD_TEXT.search(source) is None:
         return False
     try:
-        with warnings.catch_warnings(action="ignore"):  # Python gave them when it started the script
+        with warnings.catch_warnings(action="ignore"):  # Python has shown these warnings already
             tree = ast.parse(source)
     except SyntaxError, ValueError:  # a compiled script, or one that is being edited
         return True

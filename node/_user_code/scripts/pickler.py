@@ -1,6 +1,7 @@
-"""cloudpickle with corrections for file names, global generators, caches, enums, closures and hints.
+"""Pickle a script's code with cloudpickle, and correct what that gets wrong for agents.
 
-Add others only for constructs of the language: whatever else it cannot copy belongs in a module.
+The corrections concern file names, global generators, caches, enums, closures and hints. Add others only for
+constructs of the language. If anything else cannot be copied, the user should move it to a module.
 
 The copy never crosses the broker, and is never stored. A type hint that cannot be evaluated arrives as a
 ``ForwardRef`` or text, and so does a plain class's hint that cannot be copied.
@@ -74,8 +75,9 @@ from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, read
 from vicinal.node._user_code.source_files import find_cell_label, is_users_module
 from vicinal.node._user_code.type_aliases import reduce_alias
 
-MAX_COPY_BYTES = 32 * 2**20  # a plain choice; the runner holds a start message of this size for every host
-# Every process gets the results of a cache, although they are usually those that it would compute itself.
+# Arbitrary; the runner holds a message of up to this size for every host that it starts.
+MAX_COPY_BYTES = 32 * 2**20
+# Every process gets the results of a cache, though it would usually compute the same. So keep them small.
 _MAX_CACHE_BYTES = 2**20
 
 
@@ -97,18 +99,18 @@ class _LimitedBuffer(io.BytesIO):
 
 
 class _Declarations:
-    """Ends a pickle, and makes its receiver know the classes in it by the names that they have here."""
+    """Follows the value in a pickle. Unpickling it registers the pickled classes under the sender's names."""
 
     def __init__(self, seen: list[type], done: frozenset[type] = frozenset()) -> None:
         self._seen, self._done = seen, done
 
     def __reduce__(self) -> tuple[Any, ...]:
-        # Of two classes with one name, the one that the code mentions first is adopted last, and so wins.
+        # If two classes have one name, the one that the code mentions first is registered last, and so wins.
         family = list_family(cls for cls in self._seen if find_name(cls) and cls in DECLARED)
         own = name_own_classes(cls for cls in self._seen if cls not in DECLARED)
         declared = {cls: DECLARED[cls] for cls in reversed(family)}
         adopt(declared)
-        # The methods of these classes may mention further ones.
+        # Pickling the methods of these classes may reveal further classes, so another instance follows.
         for adopt_names, all_names in ((adopt, declared), (adopt_own_classes, own)):
             if names := {cls: name for cls, name in all_names.items() if cls not in self._done}:
                 return adopt_names, (names, _Declarations(self._seen, self._done.union(names)))
@@ -225,7 +227,7 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             return None if is_importable else empty.__reduce__()
         if is_importable:
             self._modules.add(cached.__module__)
-        # As its state, the results may refer to the function.
+        # The results are passed as pickle's state, which may refer back to the function.
         return stand_in_for, (empty,), results, None, None, receive_results
 
     def _choose_results(self, cached: Any) -> list[SentResult]:
@@ -292,7 +294,7 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
 
 
 class _TrialPickler(ScriptPickler):
-    """Tries to copy one hint or cached result. It leaves out all others, which may lead back to that one."""
+    """Tests whether one hint or cached result can be copied. It skips others, which may lead back to it."""
 
     def _choose_class_hints(self, cls: type) -> dict[str, object]:
         return {}
@@ -302,7 +304,7 @@ class _TrialPickler(ScriptPickler):
 
 
 def _find_global_draws() -> dict[int, tuple[Any, ...]]:
-    """Return how a process finds its own global generators and their functions, by the address of each."""
+    """Return recipes that look up the receiver's own global generators and their functions, by address."""
     names = [(module, name) for module in (random, np.random) for name in module.__all__]
     names += [(random, "_inst"), (np.random.mtrand, "_rand")]  # SciPy's distributions hold the second
     if hasattr(torch := sys.modules.get("torch"), "default_generator"):
@@ -322,7 +324,7 @@ def _add_member_attributes(cls: type[Enum], reduced: tuple[Any, ...]) -> tuple[A
 
 
 def _list_inner_submodules(code: CodeType, values: list[object]) -> Iterator[ModuleType]:
-    """Yield the submodules of the packages among ``values`` that the code nested in some code names."""
+    """Yield the submodules of the packages in ``values`` that the functions nested in ``code`` name."""
     for inner in list_nested_code(code)[1:]:
         # An object that only stands in for a module cannot be pickled.
         yield from (x for x in _find_imported_submodules(inner, values) if type(x) is ModuleType)

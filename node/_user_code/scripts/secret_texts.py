@@ -1,8 +1,9 @@
-"""Decide which texts may be secrets, and so must stay out of the files that a project hands out.
+"""Keep possible secrets out of the files that ``vicinal.compose`` writes for containers.
 
-Nothing tells a key from a town's name. So a text is held back if it is long or is the value of an environment
-variable, unless it stands in the source as a literal or a name, names a node, or belongs to a variable that
-the user has declared public.
+A script's variable may hold an API key, which would be written into a module that people share. A key cannot
+be told from a town's name. So a string is *held back*, that is, moved to the project's file of secrets, if it
+is long or is the value of an environment variable. It stays if it is in the source as a literal or a name,
+names a node, or belongs to a variable that the user has declared public.
 """
 
 import ast
@@ -23,16 +24,16 @@ from vicinal.node.secret_values import (
 if TYPE_CHECKING:
     from vicinal.node._user_code.modules.bundle import UserCodeBundle
 
-_MIN_SECRET_CHARACTERS = 8  # this spares most computed names
+_MIN_SECRET_CHARACTERS = 8  # most computed names are shorter
 # Shells and CI set variables such as SHLVL=1 and COLUMNS=80, which a computed label may equal by chance.
 _MIN_ENVIRONMENT_CHARACTERS = 3
 
 
 class SecretTexts:
-    """The texts that one project holds back. Every text that is written for it passes ``hold_back``.
+    """The strings that one project holds back. Every string that is written must go through ``hold_back``.
 
     Args:
-        public: the variables whose texts may be handed out. A name covers its parts, as ``rules`` does
+        public: the variables whose strings may be written. A name covers its parts, so ``rules`` covers
             ``rules.town``.
     Attributes:
         values: the texts, by the name under which the project reads them.
@@ -64,9 +65,9 @@ class SecretTexts:
         self.variables |= dict.fromkeys(values)
 
     def hold_back(self, text: str | bytes, variable: str) -> str | None:
-        """Return the name under which the project reads a text, or None if the text may be handed out.
+        """Return the name under which the project reads a secret string, or None if it may be written.
 
-        Bytes are kept as the text that they spell in Latin-1.
+        Bytes are stored as a string, decoded as Latin-1.
         """
         may_be_secret = len(text) >= _MIN_SECRET_CHARACTERS or text in self._environment
         if not may_be_secret or text in self._public_texts:
@@ -119,7 +120,7 @@ def read_code_with_secrets(bundle: UserCodeBundle) -> dict[str, bytes]:
 def read_secrets_of_code(bundle: UserCodeBundle) -> dict[str, str]:
     """Return the secrets that some code names, if ``vicinal.compose`` has written it for a project.
 
-    Every container gets these, so they exclude the others in the file, which may be private inputs.
+    Every container gets these. The file's other secrets are left out, since they may be private inputs.
     """
     if (reader := bundle.full_imports.get(SecretValues.__module__)) is None:
         return {}

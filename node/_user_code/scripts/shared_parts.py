@@ -1,4 +1,8 @@
-"""Find what the parts of some code share, and would no longer share if each were copied by itself."""
+"""Find what a script's code shares, so that its copy shares the same.
+
+Pickling would separate two things that belong together: arrays that are views of the same memory, and a
+closure and the module whose global variable it changes.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -22,7 +26,7 @@ _ALIGNMENT = 64  # the widest that a processor needs
 
 @dataclass(frozen=True)
 class Call:
-    """Stands in a pickle for the result of a call."""
+    """A placeholder in a pickle, which unpickling replaces with the result of this call."""
 
     function: Any
     arguments: tuple[object, ...]
@@ -36,8 +40,9 @@ class SharedParts:
     """What a copy must keep together.
 
     Attributes:
-        modules: by the address of their namespace, the modules whose closures go on using that namespace.
-        views: by the address of an array, the recipe that puts its copy into memory that it shares.
+        modules: the modules whose copied closures must use the module's real globals, by the address of those
+            globals.
+        views: the address of an array -> the recipe that rebuilds it in shared memory.
     """
 
     modules: Mapping[int, ModuleType] = field(default_factory=dict)
@@ -47,7 +52,12 @@ class SharedParts:
 def find_shared_parts(
     code: AgentCode, entry_points: Iterable[object], *, sends_module_values: bool
 ) -> SharedParts:
-    """Return the parts of some code. A closure can use its module only if that gets its current values."""
+    """Return what a copy of this code must keep together.
+
+    Args:
+        sends_module_values: whether the receiver gets the current values of the user's modules. Only then may
+            a closure use the globals of its module there.
+    """
     values = {id(x): x for x in (*entry_points, *(value for _, value in code.list_values()))}
     groups = group_overlapping(
         x for value in values.values() for x in list_arrays(value, code.is_users_class)
@@ -59,9 +69,10 @@ def find_shared_parts(
 
 
 def list_split_variables(code: AgentCode) -> list[Place]:
-    """Return the variables of modules that the code changes, and uses both in a closure and by an import.
+    """Return the module variables that a copy would split in two.
 
-    Any other closure can have its own globals, and so works where its module cannot be imported.
+    A copied closure gets globals of its own, so that it works where its module cannot be imported. That is
+    wrong for a variable which the code changes, and uses both in a closure and through an import.
     """
     closures = [function for function in code.functions if "<" in function.__code__.co_qualname]
     others = code.functions.keys() - closures
@@ -92,7 +103,7 @@ def _list_changed(code: AgentCode) -> list[Place]:
 
 
 def _list_globals(functions: Iterable[FunctionType]) -> set[tuple[int, str]]:
-    """Return the globals that some functions mention, each after the address of its namespace."""
+    """Return the globals that some functions mention, as pairs of a namespace's address and a name."""
     return {(id(x.__globals__), name) for x in functions for name in list_mentions(x.__code__).globals}
 
 

@@ -1,7 +1,10 @@
 """Write the functions and classes of a script or notebook as a module that people can read and edit.
 
-The live objects decide what the module holds, and the source text only how it is spelled. The text may still
-be wrong, so ``fresh_import`` must compare it with them.
+Containers need the agents' code as files. The script itself will not do, because importing it would run it.
+So only the definitions and values that the agents need are written.
+
+The live objects decide what the module holds, and the source text only how it is written. That text may be
+out of date, so ``fresh_import.py`` must compare the result with the live objects.
 """
 
 import __future__
@@ -65,11 +68,13 @@ class ModuleWriter:
     """Collects the text of one module.
 
     Args:
-        objects: the functions and classes of the call, which tell from which run of the script it comes.
-        secrets: takes the texts that the module must not hold. It reads them from the project's secrets.
+        objects: the functions and classes that the user has passed. They show which run of the script to take
+            the globals from, since Streamlit has several.
+        secrets: decides which strings the module must read from the project's secrets, and not contain.
     Attributes:
         values: the live object behind each of its names, except those that it imports from libraries.
-        copied_globals: the address of the globals of each function whose text it holds, with a name in that.
+        copied_globals: the globals that the written functions mention, as pairs of the address of their
+            original namespace and a name.
     """
 
     def __init__(self, objects: Iterable[object], secrets: SecretTexts) -> None:
@@ -83,7 +88,7 @@ class ModuleWriter:
         self._script_names = {id(x): name for name, x in reversed(self._script.items()) if name[0] != "_"}
         self._imports: dict[str, tuple[int, int]] = {}
         self._blocks: dict[str, _Block] = {}
-        self._factories: dict[str, str] = {}  # their names, by their text after the name
+        self._factories: dict[str, str] = {}  # the text after a factory's name -> that name
         self._secrets = secrets
         self._secrets_name: str | None = None
         secrets.allow_literals(list_sources(self._globals))
@@ -91,7 +96,7 @@ class ModuleWriter:
 
     @property
     def written_variables(self) -> list[str]:
-        """The variables that get their present value in place of an expression in the script."""
+        """The variables that are written as their current value, and not as the script's expression."""
         return list(map(self._describe_variable, self._speller.written))
 
     def _describe_variable(self, name: str) -> str:
@@ -105,7 +110,8 @@ class ModuleWriter:
         """Add an object and all that it needs, and return its name.
 
         Args:
-            hint: the name for an object that has none, or with ``prefer_hint`` for one that no global holds.
+            hint: the name to use if the object has none. With ``prefer_hint``, it is used whenever no global
+                holds the object.
         """
         own = _read_own_name(value)
         if self._script.get(own, self) is value:
@@ -165,7 +171,7 @@ class ModuleWriter:
         return block is not None and re.search(r"^@(vicinal\.)?message\b", block.text, re.M) is not None
 
     def _order_blocks(self) -> Iterable[str]:
-        """Return the blocks in the script's order, but each after those that its import needs."""
+        """Return the blocks in the script's order, but each after those that it needs at import time."""
         ordered: dict[str, str] = {}
 
         def place(name: str, waiting: tuple[str, ...] = ()) -> None:
@@ -248,7 +254,7 @@ class ModuleWriter:
     def _write_value(
         self, name: str, value: Any, bindings: list[Place], scope: Mapping[str, Any]
     ) -> tuple[Place | None, str]:
-        """Return the place and text of a class, a decorated function or data."""
+        """Return the original statement, if any, and the text for a class, a decorated function or data."""
         if definition := _find_definition(name, value, bindings):
             return definition, definition.read() + self._spell_later_attributes(name, value, scope)
         assignments = [(place, x) for place in bindings if (x := place.find_assigned(name)) is not None]
@@ -319,7 +325,7 @@ class ModuleWriter:
         }
 
     def _add_closure(self, name: str, function: FunctionType, place: Place, text: str) -> None:
-        """Add a call of the factory that all closures of this text share."""
+        """Write a closure as a call of a factory function. Closures with the same text share one factory."""
         code = function.__code__
         free = dict(zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True))
         changed = (x for node in ast.walk(place.node) if isinstance(node, ast.Nonlocal) for x in node.names)
@@ -363,9 +369,9 @@ def _find_definition(name: str, value: Any, bindings: list[Place]) -> Place | No
 
 
 def _is_only_registered(function: Any, place: Place) -> bool:
-    """Return whether the script's own decorators have left a function as it was.
+    """Return whether the script's own decorators have only registered a function, and left it unchanged.
 
-    They are left out, because a registry that they have filled is written with its present value.
+    Such decorators are not written, because the registry that they filled is written with its current value.
     """
     if type(function) is not FunctionType or vars(function) or not place.holds(function.__code__):
         return False
@@ -375,7 +381,7 @@ def _is_only_registered(function: Any, place: Place) -> bool:
 
 
 def _is_made_by_call(value: object) -> bool:
-    """Return whether a value is a class or a library's function, for which only its assignment can stand."""
+    """Return whether a value is a class or a library's function, so only its assignment can be written."""
     return isinstance(value, type | FunctionType) or (
         callable(value) and any(hasattr(value, x) for x in ("__wrapped__", "pyfunc", "__supertype__"))
     )

@@ -13,11 +13,16 @@ from types import CodeType
 from typing import Any, NamedTuple
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
-_NO_COMMENTS = ("#!", "# %%", "# -*-")  # these lines speak to a shell or an editor
+_NO_COMMENTS = ("#!", "# %%", "# -*-")  # these lines are meant for a shell or an editor
 
 
 class Place(NamedTuple):
-    """A statement or lambda, in the text of the file or cell that has this number."""
+    """A statement or lambda, with the text that it is in.
+
+    Attributes:
+        source: the whole text of its file or notebook cell.
+        number: the index of that text in ``list_sources``.
+    """
 
     node: Any
     source: str
@@ -165,7 +170,7 @@ def find_function(code: CodeType, scope: Mapping[str, Any]) -> Place | None:
 def _is_body_of(body: Any, code: CodeType) -> bool:
     first = body.lineno, body.col_offset
     last = body.end_lineno, body.end_col_offset
-    # The compiler's own instructions have no place.
+    # The instructions that the compiler adds have no position.
     spans = [((line, start), (end_line, end)) for line, end_line, start, end in code.co_positions() if end]
     return any(first <= start and end <= last for start, end in spans)
 
@@ -198,7 +203,7 @@ def _read_file(file: str) -> str:
 def parse_source(source: str) -> ast.Module:
     """Return the syntax tree of a file or cell, which is empty if the text is invalid."""
     try:
-        with warnings.catch_warnings(action="ignore"):  # Python gave them when it ran this text
+        with warnings.catch_warnings(action="ignore"):  # Python has shown these warnings already
             return ast.parse(source)
     except SyntaxError, ValueError:  # a cell that failed
         return ast.Module([], [])
@@ -211,7 +216,7 @@ def _index_statements(source: str) -> list[tuple[ast.AST, list[str]]]:
 
 @functools.lru_cache(1024)
 def _index_functions(source: str) -> dict[tuple[str, int], list[Any]]:
-    """Return the functions of a text by their name and first line, which their code knows."""
+    """Return the functions in a text by name and first line, which are what a code object records."""
     functions: dict[tuple[str, int], list[Any]] = {}
     for node in list_nodes(source):
         if isinstance(node, (*_FUNCTIONS, ast.Lambda)):

@@ -1,4 +1,8 @@
-"""Write a live value as an expression."""
+"""Write a live value as a Python expression, for the module that ``source_module.py`` writes.
+
+``repr`` is not enough: it abbreviates arrays, names classes that the module has not imported, and would
+reveal secrets. To *spell* a value is to return such an expression.
+"""
 
 import argparse
 import collections
@@ -31,7 +35,7 @@ if TYPE_CHECKING:
 
 _PASS_IT = "create it inside the function, or pass its data as rules= or private="
 DRAW_OWN_NUMBERS = "let each agent draw from config.random or node.random, and pass seed="
-_MAX_VALUE_CHARACTERS = 100_000  # a plain choice; nobody reads or edits more
+_MAX_VALUE_CHARACTERS = 100_000  # arbitrary; nobody reads or edits more
 _LINE_WIDTH = 80
 _Call = tuple[object, Iterable[object], Mapping[str, object]]
 # The pickle of such a value is one call of its class.
@@ -47,7 +51,7 @@ class ValueSpeller:
     Args:
         refer: adds an object to the module, and returns its name there. It also gets a name to suggest.
         has_name: whether the script or the module already has a name for an object.
-        secrets: takes the texts that must not be written.
+        secrets: decides which strings must not be written.
         refer_to_secrets: returns the module's name for the table from which it reads those.
     Attributes:
         written: the variables of which a value has been written.
@@ -68,7 +72,7 @@ class ValueSpeller:
         self._has_name = has_name
 
     def spell_argument(self, value: object, label: str) -> str:
-        """Spell what a function holds. A container gets a name, because other functions may share it."""
+        """Spell a value that a function holds. A container gets a variable, since others may share it."""
         if type(value) in (list, dict, set, np.ndarray, nx.Graph, nx.DiGraph) or _has_own_attributes(value):
             return self._refer(value, label)
         return self.spell(value, label)
@@ -158,7 +162,9 @@ class ValueSpeller:
             return _join("[", parts, "]")
         if kind is tuple:
             return f"({parts[0]},)" if len(parts) == 1 else _join("(", parts, ")")
-        if not all(isinstance(part, int | float) for part in value):  # only numbers keep their order anyway
+        # Sort the texts, so that the module is the same each time; a set of numbers has a stable order
+        # anyway.
+        if not all(isinstance(part, int | float) for part in value):
             parts.sort()
         return _join(f"{kind.__name__}([", parts, "])")
 

@@ -1,4 +1,7 @@
-"""Find what code takes from this machine and this program when it runs: files, environment and settings."""
+"""Find what the agents' code takes from this machine and this program: files, environment and settings.
+
+Containers have none of those, so code that works here would fail there, or compute something else.
+"""
 
 import ast
 import os
@@ -23,17 +26,18 @@ _OPENS_FILE = re.compile(
     r"(read|write)_(text|bytes)|(load|save|genfrom)txt|fromfile|loadmat|imread|memmap|listdir"
     r"|read_(csv|table|json|parquet|excel|pickle|feather|edgelist|weighted_edgelist|adjlist|gml|graphml)"
 )
-# These do only if they belong to a library. An agent's own `load` may well be a power.
+# These open a file only if they belong to a library. An agent's own `load` may be an electrical one.
 _MAY_OPEN_FILE = ("open", "load", "save", "glob")
 _CHANGES_SETTING = re.compile(r"seed|^set|[cC]onfig")
-_NUMBER_SETTING = re.compile(r"\b(seterr|setcontext|getcontext)\b")  # which the written module repeats
+_NUMBER_SETTING = re.compile(r"\b(seterr|setcontext|getcontext)\b")  # the written module repeats these
 # These have no setting on which a result depends.
 _WITHOUT_SETTINGS = ("vicinal", "networkx", "builtins", "logging")
 
 
 def check_function(function: FunctionType, included: Collection[Path]) -> Iterator[str]:
-    """Raise ``UserError`` if a function needs a file or an environment variable of this machine, and yield a
-    notice where it may.
+    """Raise ``UserError`` if a function needs a file or an environment variable of this machine.
+
+    Yield a notice where that is possible but not certain.
 
     Args:
         included: the data files that the containers get.

@@ -1,6 +1,7 @@
-"""Compare the variables of the agents' code in the runner with those after its import in another process.
+"""Detect variables that have another value in an agent's process than in the runner.
 
-The runner sends the digests of its variables, and the other process answers with the labels that differ.
+That process imports the user's modules again, and so may compute with other values than the user has set. The
+runner sends the digests of its variables, and the other process answers with the labels that differ.
 """
 
 import logging
@@ -23,7 +24,7 @@ class VariableDigests(NamedTuple):
     Attributes:
         paths, objects: the entry points, as for ``AgentCode``.
         without_script: whether the script's variables are left out, because they are copied.
-        digests: label -> the digests of the values that have it, such as the closures of one function.
+        digests: label -> digests. Several values can have one label, as in the closures of one function.
         optional: the labels that another process may lack.
     """
 
@@ -67,7 +68,8 @@ def digest_variables(
             label = label.replace("__mp_main__.", "")  # the script's name in a pool's worker
             if label.rpartition(".")[2] in parameters:
                 continue
-            # A path that the program has set is sent. Any other may follow `__file__` to another folder.
+            # Skip paths. One that the program has set is sent anyway, and any other may rightly differ,
+            # because it is derived from `__file__`.
             if issubclass(type(value), PurePath):
                 continue
             digests[label].add(digest_value(value, code.is_users_class))
@@ -82,7 +84,10 @@ def digest_variables(
 
 
 def _label_functions(objects: Sequence[object]) -> Iterator[tuple[str, object]]:
-    """Yield the entry points that are functions, since a script may define one again under its guard."""
+    """Yield the entry points that are functions, with their labels.
+
+    A script may redefine one under ``if __name__ == "__main__"``, which other processes do not run.
+    """
     for function in objects:
         if isinstance(function, FunctionType):
             yield f"{function.__module__}.{function.__qualname__}".removeprefix("__main__."), function

@@ -13,7 +13,7 @@ from typing import Any
 
 from vicinal.node._user_code.instance_dict import read_instance_dict
 
-_MAX_PARTS = 1000  # a plain choice
+_MAX_PARTS = 1000  # arbitrary
 _GRAPH_MODULES = ("networkx.classes.graph", "networkx.classes.digraph")
 PLAIN_TYPES = (float, int, str)  # most parts of large data
 _COLLECTIONS = (list, tuple, deque, set, frozenset)

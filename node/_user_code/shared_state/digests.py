@@ -1,4 +1,7 @@
-"""Reduce a value to a digest that is the same in every process in which the value has the same contents."""
+"""Hash a value by its contents, so that it can be compared with an earlier value or in another process.
+
+A pickle will not do, because it also depends on the order of sets and on caches that mere reading fills.
+"""
 
 import copyreg
 import functools
@@ -17,13 +20,13 @@ import numpy as np
 
 from vicinal.node._user_code.shared_state.contents import list_attributes, list_entries
 
-# These limits keep a digest to a fraction of a second. The rest of a collection counts only with its length,
-# and a larger array with evenly spaced entries.
+# These limits keep a digest to a fraction of a second. Beyond them, only the length of a collection is
+# hashed, and only evenly spaced entries of an array.
 MAX_PARTS = 100_000
 MAX_ITEMS = 20_000
 MAX_ARRAY_ENTRIES = 1_000_000
 
-_LONG_TEXT = 1000  # characters or bytes; a plain choice
+_LONG_TEXT = 1000  # characters or bytes; arbitrary
 _SCALARS = frozenset((type(None), bool, int, float, complex, str, bytes))
 _PACKAGES_WITHOUT_CACHES = (
     "builtins",
@@ -40,11 +43,12 @@ def digest_value(value: object, is_users: Callable[[type], bool], *, opens_libra
 
     Args:
         is_users: whether a class is the user's. None of its methods is called.
-        opens_libraries: whether to look into the objects that may fill a private cache when they are used.
+        opens_libraries: whether to look inside the objects of libraries, which may fill a private cache when
+            they are used.
     """
     digest = hashlib.sha256()
     parts = [value]
-    opened: dict[int, int] = {}  # id -> position in `parts`, which keeps the ids in use
+    opened: dict[int, int] = {}  # id -> position in `parts`, which keeps the objects alive
     long_texts: dict[int, bytes] = {}  # by id, since a list may hold one text very many times
     for position, part in enumerate(parts):
         if (type(part) is str or type(part) is bytes) and len(part) > _LONG_TEXT:
@@ -53,7 +57,8 @@ def digest_value(value: object, is_users: Callable[[type], bool], *, opens_libra
             digest.update(long_texts[id(part)])
         elif type(part) in _SCALARS:
             digest.update(_encode_member(part))
-        # Whether equal constants are one object depends on how their module was loaded.
+        # Hash a tuple or frozenset each time that it occurs. Whether equal ones are the same object depends
+        # on how their module was loaded.
         elif type(part) in (tuple, frozenset) or opened.setdefault(id(part), position) == position:
             if len(parts) < MAX_PARTS:
                 parts.extend(_list_contents(part, is_users, opens_libraries))
@@ -64,7 +69,7 @@ def digest_value(value: object, is_users: Callable[[type], bool], *, opens_libra
 
 
 def _encode_member(member: Any) -> bytes:
-    """Encode a scalar or a member of a set. Other objects than plain data count only with their class."""
+    """Encode a scalar or a member of a set. Of an object that is not plain data, encode only the class."""
     kind = type(member)
     if kind in (tuple, frozenset):
         items = map(_encode_member, member)
@@ -89,7 +94,8 @@ def _list_contents(part: Any, is_users: Callable[[type], bool], opens_libraries:
     if kind is FunctionType:
         return (part.__code__,)
     if kind is CodeType:
-        # pytest rewrites the bytecode of `assert`, but only in its own process. A lambda has none.
+        # Hash the bytecode only of a lambda. In other functions, pytest may have rewritten an `assert`, which
+        # it does only in its own process.
         body = (part.co_code, part.co_consts, part.co_names) if part.co_name == "<lambda>" else ()
         return part.co_qualname, part.co_firstlineno, *body
     if issubclass(kind, Enum):
@@ -141,11 +147,11 @@ def _list_pickled_state(part: Any) -> list[object]:
     """Return what ``pickle`` would save of a library's object, or nothing if it has no such state."""
     if issubclass(type(part), Iterator):  # pickling those of `itertools` is deprecated
         return [repr(part)] if type(part) is itertools.count else []
-    if type(part) is functools.partial:  # its recipe shows whether anyone has looked at its `__dict__`
+    if type(part) is functools.partial:  # its pickle changes once anyone has read its `__dict__`
         return [(part.func,), (part.func, part.args, part.keywords, vars(part) or None)]
     try:
         reduce = copyreg.dispatch_table.get(type(part))
         recipe = part.__reduce_ex__(4) if reduce is None else reduce(part)
-    except Exception:  # locks, sockets and the like refuse with any exception, and count with their class
+    except Exception:  # locks, sockets and the like raise any exception; hash only their class
         return []
     return [recipe] if isinstance(recipe, str) else list(recipe[1:3])
