@@ -111,9 +111,8 @@ nav:
       - index.md
       - Start:
           - Install: install.md
-          - Launch a network: guides/running.md
-          - Run your own algorithm: guides/your-algorithm.md
-          - Watch a run: guides/watch.md
+          - Run a network: guides/running.md
+          - Read, plot and watch a run: guides/watch.md
           - Run in containers with Docker Compose: operation/docker.md
           - Test an async protocol: guides/async-agents.md
       - Examples:
@@ -121,9 +120,7 @@ nav:
       - Recipes: recipes.md
       - What becomes of your data: reference/data.md
       - Algorithms in rounds:
-          - Write and test a protocol in rounds: guides/protocol.md
           - Debug your algorithm: guides/debug.md
-          - Compare algorithms for a paper: guides/experiments.md
           - Control a plant: guides/plant.md
           - Data sets and large models: guides/large-workloads.md
           - Protocol functions: reference/protocol-functions.md
@@ -134,13 +131,10 @@ nav:
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
           - The simulated network: reference/exploring.md
-      - Describe and run:
-          - Scenarios, tables and graph files: guides/scenarios.md
-          - Run from Python: guides/python.md
+      - Experiments:
+          - Scenario files: guides/scenarios.md
+          - Sweep and compare: guides/experiments.md
           - Inject faults: guides/faults.md
-      - Analyse:
-          - Read, plot and watch a run: guides/outcome.md
-          - Sweep and compare: guides/sweep.md
           - Check a run: guides/check.md
       - Machines and brokers:
           - Run on several machines: operation/machines.md

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 _HEAD = """# Commands
 
 This page shows the output of `vicinal --help` and `vicinal COMMAND --help`.
-[Launch a network](../guides/running.md) shows the common ones in use.
+[Run a network](../guides/running.md) shows the common ones in use.
 
 Exit codes: 0, success; 1, the run or one of its checks failed; 2, invalid input; 130, Ctrl-C.
 

@@ -1,4 +1,4 @@
-"""Draw topologies.png from the files of docs/guides/your-algorithm.md: python docs/pictures/topologies.py"""
+"""Draw topologies.png from the files of docs/index.md: python docs/pictures/topologies.py"""
 
 import re
 import tempfile
@@ -10,7 +10,7 @@ HERE = Path(__file__).parent
 
 
 def main() -> None:
-    guide = (HERE.parent / "guides" / "your-algorithm.md").read_text("utf-8")
+    guide = (HERE.parent / "index.md").read_text("utf-8")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         for file, text in re.findall(r"```\w+\n# (\w+\.\w+)\n(.*?)```", guide, re.DOTALL):

@@ -42,24 +42,11 @@ def run_protocol(protocol, **rules):
     return list(vicinal.run(GRAPH, protocol, private=VALUES, rules=rules, lockstep=True).values.values())
 
 
-@pytest.mark.parametrize(
-    ("page", "marker", "function"),
-    [
-        ("index.md", "def average", "average"),
-        ("recipes.md", "def average", "average"),
-        ("guides/protocol.md", "snapshot=", "average"),
-    ],
-)
-def test_a_protocol_of_the_manual_approaches_the_mean(page, marker, function):
-    results = run_protocol(read_definitions(page, marker)[function], rounds=ROUNDS)
+def test_the_first_algorithm_approaches_the_mean():
+    results = run_protocol(read_definitions("index.md", "def average")["average"])
     assert np.mean(results) == pytest.approx(MEAN, abs=1e-12)
-    # Some examples fix their rounds. The error shrinks by 6 % in each, so 100 leave 0.2 % of it.
+    # The example fixes its rounds. The error shrinks by 6 % in each, so 100 leave 0.2 % of it.
     np.testing.assert_allclose(results, MEAN, atol=0.02)
-
-
-def test_the_protocol_that_stops_when_all_have_settled_finds_the_mean():
-    average = read_definitions("guides/protocol.md", "def average")["average"]
-    np.testing.assert_allclose(run_protocol(average, agents=len(GRAPH)), MEAN)
 
 
 def test_the_protocol_with_a_stopping_rule_finds_the_mean(monkeypatch):

@@ -11,7 +11,7 @@ from vicinal.topologies import ScenarioError
 
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
 README = ROOT / "README.md"  # test_readme.py runs it
-GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation")]
+GUIDES = [DOCS / "index.md", *(page for page in pages() if page.parent.name in ("guides", "operation"))]
 FIRST_BOOK = [DOCS / page for page in navigation("Manual")]
 RECIPES = DOCS / "recipes.md"
 MAX_COLUMNS = 84  # what the site shows in a window of 1,280 pixels
@@ -37,7 +37,7 @@ def work_through(reader, folder, *pages, runs=True):
     reader.follow(text, folder, "work_through_pages", [names(page) for page in pages], runs)
 
 
-@pytest.mark.extended(only=["docs/index.md", "docs/mechanisms/consensus.md", "docs/mechanisms/convex.md"])
+@pytest.mark.extended(only=["docs/mechanisms/consensus.md", "docs/mechanisms/convex.md"])
 @pytest.mark.parametrize("page", list_cases(OTHERS), ids=names)
 def test_the_blocks_of_a_page_work(page, reader, tmp_path):
     work_through(reader, tmp_path, page, runs=False)
