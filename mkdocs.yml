@@ -144,9 +144,7 @@ nav:
           - Limits and privacy: reference/limits.md
           - The run directory and exit codes: reference/run-directory.md
           - Upgrading: upgrading.md
-      - Design:
-          - Architecture: design/architecture.md
-          - Alternatives: design/alternatives.md
+      - Alternatives: design/alternatives.md
   - Mechanisms:
       - Tutorial:
           - tutorial/index.md
@@ -218,6 +216,7 @@ nav:
           - Charging cars: project/benchmarks-charging.md
           - Rounds and gains: project/rounds.md
       - Contributing: project/contributing.md
+      - Architecture: design/architecture.md
       - Tests: project/tests.md
       - Old versions: project/old-versions.md
       - Change log: project/changelog.md
