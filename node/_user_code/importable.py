@@ -83,14 +83,14 @@ def list_own_import_roots() -> list[str]:
 
     They need not be on ``sys.path``: with ``--import-mode=importlib``, pytest adds none.
     """
-    places: list[str] = []
+    locations: list[str] = []
     for name, module in list(sys.modules.items()):
         if "." not in name and name not in ("__main__", "vicinal") and name not in sys.stdlib_module_names:
             # Any ordinary look-up would run a lazily imported module.
             own = object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
-            places += own.get("__path__") or [own.get("__file__")]
-    own_places = (Path(x).absolute() for x in places if isinstance(x, str) and not is_library_path(x))
-    return list(dict.fromkeys(str(place.parent) for place in own_places))
+            locations += own.get("__path__") or [own.get("__file__")]
+    own_locations = (Path(x).absolute() for x in locations if isinstance(x, str) and not is_library_path(x))
+    return list(dict.fromkeys(str(location.parent) for location in own_locations))
 
 
 def find_import_root(name: str) -> Path | None:

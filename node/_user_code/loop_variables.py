@@ -117,8 +117,8 @@ def _find_without_source(function: FunctionType, names: set[str]) -> set[str]:
 
 def _list_stores_seen_by(reader: CodeType, scope: CodeType) -> Iterator[dis.Instruction]:
     """Yield the assignments in a scope that bind a variable of ``reader``, and not another of its name."""
-    place = reader.co_name, reader.co_firstlineno
-    encloses = any((code.co_name, code.co_firstlineno) == place for code in list_nested_code(scope))
+    identity = reader.co_name, reader.co_firstlineno
+    encloses = any((code.co_name, code.co_firstlineno) == identity for code in list_nested_code(scope))
     for step in dis.get_instructions(scope):
         if step.opname == "STORE_DEREF":
             is_seen = step.argval in reader.co_freevars and (encloses or step.argval in scope.co_freevars)

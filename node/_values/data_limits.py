@@ -15,7 +15,7 @@ import numpy as np
 
 from vicinal._base.context_blocks import set_in_block
 from vicinal.node._user_code.classes import NOTIFY, ignore_notice
-from vicinal.node._values.instances import Door, list_parts
+from vicinal.node._values.instances import Purpose, list_parts
 from vicinal.node._values.typed_json import stays_array
 
 # The entries of all containers and instances in one input or result. Arrays do not count. More would take
@@ -62,14 +62,16 @@ class MultiplyingParts(ValueError):
     """A value has too many entries for one whose shared parts multiply from level to level."""
 
 
-def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX_DATA_DEPTH) -> str | None:
+def describe_excess(
+    value: object, purpose: Purpose | None = None, *, depth: int = MAX_DATA_DEPTH
+) -> str | None:
     """Return the end of a sentence that says which limit a value exceeds, or None.
 
     Args:
-        door: what the value is encoded for. Without this, only built-in containers are counted.
+        purpose: what the value is encoded for. Without this, only built-in containers are counted.
     """
     try:
-        entries = _count_entries(value, door, MAX_INPUT_DEPTH if door == "input" else depth)
+        entries = _count_entries(value, purpose, MAX_INPUT_DEPTH if purpose == "input" else depth)
     except RecursionError:
         return TOO_DEEP
     except MultiplyingParts:
@@ -84,13 +86,13 @@ def describe_excess(value: object, door: Door | None = None, *, depth: int = MAX
     return None
 
 
-def count_encoded_entries(value: object, door: Door) -> int:
+def count_encoded_entries(value: object, purpose: Purpose) -> int:
     """Return the number of entries that the encoder would visit. Each takes at least a byte.
 
     Raises:
         RecursionError, MultiplyingParts: for a value that is too deep, or too often shared.
     """
-    return _count_entries(value, door, sys.getrecursionlimit(), is_encoded=True)
+    return _count_entries(value, purpose, sys.getrecursionlimit(), is_encoded=True)
 
 
 def spell_value(value: object) -> str:
@@ -114,10 +116,10 @@ def list_if_graph(source: Any) -> object:
     return list(source) if hasattr(type(source), "is_multigraph") else source
 
 
-def _count_entries(value: object, door: Door | None, depth: int, *, is_encoded: bool = False) -> int:
+def _count_entries(value: object, purpose: Purpose | None, depth: int, *, is_encoded: bool = False) -> int:
     if type(value) in _SCALAR_TYPES:
         return 0
-    counter = _EntryCounter(door, expands_lazy_values=not is_encoded)
+    counter = _EntryCounter(purpose, expands_lazy_values=not is_encoded)
     with set_in_block(NOTIFY, ignore_notice):  # nothing is converted yet
         entries = counter.count(value, depth)
     is_slow = counter.has_instances and not is_encoded
@@ -135,7 +137,7 @@ class _EntryCounter:
         expands_lazy_values: whether ranges and views count with their length, although they take no memory.
     """
 
-    door: Door | None
+    purpose: Purpose | None
     expands_lazy_values: bool
     _counts: dict[int, int] = field(default_factory=dict)
     # Keeps temporary parts alive, so that their ids are not reused.
@@ -196,16 +198,16 @@ class _EntryCounter:
     def _open(self, value: Any) -> tuple[Collection[Any], int, int]:
         """Return the parts of a value, its own entries, and the levels that it takes."""
         kind = type(value)
-        is_packed = self.door == "input"
-        if kind in _CONTAINERS or (self.door is None and isinstance(value, _CONTAINERS)):
+        is_packed = self.purpose == "input"
+        if kind in _CONTAINERS or (self.purpose is None and isinstance(value, _CONTAINERS)):
             if isinstance(value, dict):
                 return value.values(), len(value), 1
             tag_entries = _TAG_ENTRIES if isinstance(value, set | frozenset) else 0
             levels = _PACKED_TUPLE_LEVELS if is_packed and kind is not list else 1
             return value, len(value) + tag_entries, levels
-        if self.door is None or isinstance(value, np.generic) or stays_array(value):
+        if self.purpose is None or isinstance(value, np.generic) or stays_array(value):
             return (), 0, 0
-        parts = list_parts(value, self.door)
+        parts = list_parts(value, self.purpose)
         self._opened.append(parts)
         if not parts:
             return (), 0, 0

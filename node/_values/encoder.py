@@ -29,7 +29,7 @@ from vicinal.broker._body_size import (
 from vicinal.node._user_code.classes import OBJECT_TAG
 from vicinal.node._values.data_limits import MAX_DATA_ENTRIES, count_encoded_entries
 from vicinal.node._values.decoder import decode
-from vicinal.node._values.instances import Door, encode_parts, is_hashable, locate_refusal
+from vicinal.node._values.instances import Purpose, encode_parts, is_hashable, locate_refusal
 from vicinal.node._values.sent_floats import ORDINARY_LIMIT, is_ordinary
 from vicinal.node._values.standard_types import UnsupportedValue, sort_members
 from vicinal.node._values.tags import BODY_TAG, KEYS_TAG, LIST_TAG, SCALAR_TYPES, TAGS, are_scalars
@@ -73,8 +73,8 @@ class Encoder:
         is_ordinary: whether it has no such part, and nothing else that ``broker.codec`` would have to check.
     """
 
-    def __init__(self, door: Door, wire: codec.WireFormat | None = None) -> None:
-        self._door = door
+    def __init__(self, purpose: Purpose, wire: codec.WireFormat | None = None) -> None:
+        self._purpose = purpose
         self.wire = wire
         self._max_entries = inf if wire is None else wire.size_limit  # each takes a byte or more
         self._max_size = inf if wire is None else _LARGEST_MESSAGE
@@ -119,7 +119,7 @@ class Encoder:
 
     def _require_few_entries(self, value: Any) -> None:
         try:
-            entries = count_encoded_entries(value, self._door)
+            entries = count_encoded_entries(value, self._purpose)
         except RecursionError:
             raise _refuse_depth() from None
         if self.wire is None and entries > MAX_DATA_ENTRIES:
@@ -170,7 +170,7 @@ class Encoder:
             if not is_ordinary(value):
                 self._add_large_part(value)
             return value
-        return encode_parts(value, self._door, partial(self._encode_parts, self.size, depth))
+        return encode_parts(value, self._purpose, partial(self._encode_parts, self.size, depth))
 
     def _encode_each(self, items: Collection[Any], depth: int) -> tuple[Any, ...]:
         """Encode the items of a container, and count its header."""
@@ -339,9 +339,9 @@ def advise_raising(wire: codec.WireFormat) -> str:
     return f", or raise {wire.size_setting}, which can be at most {codec.MAX_MESSAGE_MIB}"
 
 
-def encode(value: Any, door: Door = "store") -> Any:
+def encode(value: Any, purpose: Purpose = "store") -> Any:
     """Like ``Encoder.encode``, without a limit on the size."""
-    return Encoder(door).encode(value)
+    return Encoder(purpose).encode(value)
 
 
 def encode_snapshot(state: Any) -> Any:

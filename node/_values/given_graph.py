@@ -64,8 +64,8 @@ class GivenGraph:
         """Return the (sender, receiver) pairs in the graph's order. Only the attributes have self-loops."""
         edges = [(sender, receiver) for receiver, senders in self.senders.items() for sender in senders]
         edges += [(agent, agent) for agent, row in self.attributes.get("edges", {}).items() if agent in row]
-        places = {agent: place for place, agent in enumerate(self.nodes)}
-        return sorted(edges, key=lambda edge: (places[edge[0]], places[edge[1]]))
+        positions = {agent: position for position, agent in enumerate(self.nodes)}
+        return sorted(edges, key=lambda edge: (positions[edge[0]], positions[edge[1]]))
 
 
 def _differ_by_direction(of_edges: Mapping[str, Any]) -> bool:

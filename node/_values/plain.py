@@ -172,8 +172,8 @@ class _Splitter:
 
 def _report_float_gaps(table: Any) -> None:
     if names := list_float_gaps(table):
-        place = f" in the columns {names!r:.100}" if table.ndim > 1 else ""
-        text = f"a returned {type(table).__name__} has NaN{place}, which counts as a gap"
+        where = f" in the columns {names!r:.100}" if table.ndim > 1 else ""
+        text = f"a returned {type(table).__name__} has NaN{where}, which counts as a gap"
         notice = Notice(
             "divergence", f"{text}; if no value should be missing, the algorithm may have diverged"
         )

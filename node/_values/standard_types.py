@@ -31,8 +31,8 @@ class UnsupportedValue(TypeError):
         advice: what to do. If there is none, ``expected`` says what would be accepted.
     """
 
-    def __init__(self, part: object, advice: str = "", place: str = "", *, expected: str = "") -> None:
-        where = f" at {place}" if place else ""
+    def __init__(self, part: object, advice: str = "", path: str = "", *, expected: str = "") -> None:
+        where = f" at {path}" if path else ""
         self.got = f"got a value of type {type(part).__name__}{where}"
         super().__init__(f"{self.got}; {advice}" if advice else f"{self.got}; expected {expected}")
         self.part = part

@@ -25,7 +25,7 @@ from vicinal.node._user_code.records import is_record
 from vicinal.node._values.conversions import report_conversion
 from vicinal.node._values.instances import (
     KNOWN_TYPES,
-    Door,
+    Purpose,
     UnreadableInstance,
     describe_loss,
     encode_parts,
@@ -119,7 +119,7 @@ def find_refusal(value: object) -> UnsupportedValue | None:
 class _InputPacker:
     """The settings of ``pack_input``. An array of at most ``inline_bytes`` is packed too."""
 
-    door: Door = "input"
+    purpose: Purpose = "input"
     may_be_packed: bool = False
     leaves_unsupported: bool = False
     inline_bytes: float = -1
@@ -160,16 +160,15 @@ class _InputPacker:
         return {**dict(zip(names, items, strict=True)), KEYS_TAG: pairs}
 
     def _pack_object(self, value: Any) -> Any:
-        if self.door == "input" and not find_name(type(value)):
+        if self.purpose == "input" and not find_name(type(value)):
             # An input exists before the agents, so even a local class is known to all.
             name_own_classes([type(value)])
         try:
-            return encode_parts(value, self.door, partial(self._pack_parts, type(value)))
+            return encode_parts(value, self.purpose, partial(self._pack_parts, type(value)))
         except UnsupportedValue as error:
             if not self.leaves_unsupported:
                 raise
-            # A scenario would silently turn such a value into a list or a dict, so return the error in its
-            # place.
+            # A scenario would silently turn such a value into a list or a dict, so return the error instead.
             is_convertible = isinstance(value, Mapping | Sequence) or hasattr(value, "tolist")
             return locate_refusal(error, value) if is_convertible else value
 
@@ -178,7 +177,7 @@ class _InputPacker:
             return self.pack(content)
         is_shown_otherwise = name in KNOWN_TYPES and KNOWN_TYPES[name].show is not None
         inline_bytes = max(self.inline_bytes, _MAX_INLINE_BYTES if is_shown_otherwise else -1)
-        packer = _InputPacker(self.door, inline_bytes=inline_bytes)
+        packer = _InputPacker(self.purpose, inline_bytes=inline_bytes)
         packed = packer.pack(content)
         packed_details = packer.pack_details(cls, details)
         return packed if packed_details is None else {OBJECT_TAG: [name, packed, *packed_details]}
@@ -191,7 +190,7 @@ class _InputPacker:
         try:
             return [*map(self.pack, details)]
         except UnsupportedValue as error:
-            if self.door != "result" or not is_record(cls):
+            if self.purpose != "result" or not is_record(cls):
                 raise
             report_conversion(cls, "a dict", describe_loss(error))
             return None

@@ -27,8 +27,10 @@ def define(monkeypatch, request):
 
 def list_labels(module):
     """Return the labels of the variables that hold the module's list."""
-    places = Variables([f"{module.__name__}:entry"], agents=2).places.values()
-    return [place.label.removeprefix(f"{module.__name__}.") for place in places if place.read() is module.X]
+    handles = Variables([f"{module.__name__}:entry"], agents=2).handles.values()
+    return [
+        handle.label.removeprefix(f"{module.__name__}.") for handle in handles if handle.read() is module.X
+    ]
 
 
 @pytest.mark.parametrize(

@@ -35,20 +35,20 @@ class _Outline:
     Attributes:
         literals: the result of ``_read_literals``.
         defaults: the result of ``_list_defaults``.
-        set_at_a_distance: the names that its code may set through ``global``, an attribute or an index.
+        set_indirectly: the names that its code may set through ``global``, an attribute or an index.
         used_at_import: the names that it reads outside its functions and classes.
         is_dynamic: whether the module uses one of the ``_DYNAMIC_NAMES``.
     """
 
     literals: dict[str, object]
     defaults: list[tuple[tuple[str, ...], object]]
-    set_at_a_distance: set[str]
+    set_indirectly: set[str]
     used_at_import: set[str]
     is_dynamic: bool
 
 
 @dataclass(frozen=True)
-class _Sighting:
+class _FirstSeen:
     """A module as vicinal first saw it after its code had run.
 
     Attributes:
@@ -70,13 +70,13 @@ class _Sighting:
         return _Outline(
             _read_literals(tree),
             list(_list_defaults(tree.body)),
-            set(_list_names_set_at_a_distance(tree)),
+            set(_list_names_set_indirectly(tree)),
             set(_list_names_used_at_import(tree)),
             not _DYNAMIC_NAMES.isdisjoint(_list_used_names(tree)),
         )
 
 
-_sightings: weakref.WeakKeyDictionary[ModuleType, _Sighting] = weakref.WeakKeyDictionary()
+_first_seen: weakref.WeakKeyDictionary[ModuleType, _FirstSeen] = weakref.WeakKeyDictionary()
 
 
 def note_module(module: ModuleType, text: bytes, assigned: Container[str] = ()) -> None:
@@ -85,28 +85,28 @@ def note_module(module: ModuleType, text: bytes, assigned: Container[str] = ()) 
         variables = {name: value for name, value in dict(vars(module)).items() if name not in assigned}
         names = [name for name in _read_literals(_parse(text)) if type(variables.get(name)) in _CONTAINERS]
         containers = {name: repr(variables[name]) for name in names}
-        _sightings[module] = _Sighting(module.__spec__, text, variables, containers)
+        _first_seen[module] = _FirstSeen(module.__spec__, text, variables, containers)
 
 
 def is_noted(module: ModuleType) -> bool:
     """Return whether ``note_module`` has seen a module since its code last ran."""
-    return module in _sightings and not has_run_again(module)
+    return module in _first_seen and not has_run_again(module)
 
 
 def was_noted_with(module: ModuleType, text: bytes) -> bool:
     """Return whether a module had this source when ``note_module`` last saw it."""
-    return module in _sightings and _sightings[module].text == text
+    return module in _first_seen and _first_seen[module].text == text
 
 
 def has_run_again(module: ModuleType) -> bool:
     """Return whether a module has been reloaded since ``note_module`` saw it."""
-    return module in _sightings and _sightings[module].spec is not module.__spec__
+    return module in _first_seen and _first_seen[module].spec is not module.__spec__
 
 
 def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
     """Return ``module.name`` for each variable of these modules that code outside them has set."""
-    outlines = {module: _sightings[module].outline for module in modules if module in _sightings}
-    set_by_modules = {name for outline in outlines.values() for name in outline.set_at_a_distance}
+    outlines = {module: _first_seen[module].outline for module in modules if module in _first_seen}
+    set_by_modules = {name for outline in outlines.values() for name in outline.set_indirectly}
     used_by_imports = {name for outline in outlines.values() for name in outline.used_at_import}
     is_dynamic = any(outline.is_dynamic for outline in outlines.values())
     assigned = [
@@ -117,7 +117,7 @@ def list_assigned_variables(modules: Collection[ModuleType]) -> list[str]:
     ]
     for module, outline in outlines.items():
         literals = {} if is_dynamic else outline.literals
-        changeable = _sightings[module].containers if is_dynamic else used_by_imports
+        changeable = _first_seen[module].containers if is_dynamic else used_by_imports
         assigned += _find_changed_variables(module, literals, changeable, set_by_modules)
     return list(dict.fromkeys(assigned))
 
@@ -130,7 +130,7 @@ def list_changed_settings(modules: Collection[ModuleType]) -> list[str]:
     """
     changed = list_assigned_variables(modules)
     for module in filter(is_noted, modules):
-        defaults = _sightings[module].outline.defaults
+        defaults = _first_seen[module].outline.defaults
         changed += [
             ".".join((module.__name__, *path)) for path, x in defaults if _is_replaced(module, path, x)
         ]
@@ -172,7 +172,7 @@ def _find_changed_variables(
         changeable: the containers that an import may fill. They are not compared with their literal.
         excused: the names to skip, because the modules' own code may set them.
     """
-    seen, containers = _sightings[module].variables, _sightings[module].containers
+    seen, containers = _first_seen[module].variables, _first_seen[module].containers
     variables = dict(vars(module))
     # The reload may have run the old or the new source, so only a value that neither has counts as assigned.
     if has_run_again(module):
@@ -206,7 +206,7 @@ def _parse(text: bytes) -> ast.Module:
         return ast.Module(body=[], type_ignores=[])
 
 
-def _list_names_set_at_a_distance(tree: ast.Module) -> Iterator[str]:
+def _list_names_set_indirectly(tree: ast.Module) -> Iterator[str]:
     """Yield the names that code may set through ``global``, as an attribute, or by an index."""
     for node in ast.walk(tree):
         match node:

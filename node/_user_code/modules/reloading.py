@@ -51,7 +51,7 @@ _contents: dict[Path, bytes] = {}
 _displaced: dict[str, ModuleType] = {}
 # The modules that may have been imported from an older version of their file. Each has its ``__spec__`` of
 # that time, so that a later reload, which replaces the spec, is noticed.
-_behind: weakref.WeakKeyDictionary[ModuleType, object] = weakref.WeakKeyDictionary()
+_stale: weakref.WeakKeyDictionary[ModuleType, object] = weakref.WeakKeyDictionary()
 _reloading_lock = threading.RLock()
 
 
@@ -127,12 +127,12 @@ def _reload_if_edited(name: str, bundle: UserCodeBundle, files: Mapping[str, Pat
     loaded = _find_loaded(files)
     reloaded = {key for key, module in loaded.items() if has_run_again(module)}
     _inspect_new_modules(loaded, files)
-    behind = {key for key, module in loaded.items() if _is_behind(module)}
-    edited = _list_edited_files(root, bundle) | {files[key] for key in behind}
+    stale = {key for key, module in loaded.items() if _is_stale(module)}
+    edited = _list_edited_files(root, bundle) | {files[key] for key in stale}
     if not edited:
         return
 
-    reloaded -= behind
+    reloaded -= stale
     # Any module may have taken values from another one. Python lists a module after those that it imports.
     outdated = [root] if edited == {files.get(root)} else [key for key in list(sys.modules) if key in loaded]
     if loaded and reloaded.issuperset(outdated):
@@ -146,8 +146,8 @@ def _reload_if_edited(name: str, bundle: UserCodeBundle, files: Mapping[str, Pat
     _imported.pop(root, None)
 
 
-def _is_behind(module: ModuleType) -> bool:
-    return module in _behind and _behind[module] is module.__spec__
+def _is_stale(module: ModuleType) -> bool:
+    return module in _stale and _stale[module] is module.__spec__
 
 
 def _may_be_in_use() -> bool:
@@ -171,7 +171,7 @@ def _take_back_displaced(names: Collection[str]) -> None:
     is_copy_needed = has_other_calls_under_way() or list_assigned_variables(_find_loaded(displaced).values())
     if not is_copy_needed or list_assigned_variables(displaced.values()):
         for key, module in displaced.items():
-            _behind[module] = module.__spec__
+            _stale[module] = module.__spec__
             _register(key, _displaced.pop(key))
 
 
@@ -186,8 +186,8 @@ def _inspect_new_modules(loaded: Mapping[str, ModuleType], files: Mapping[str, P
         if module is None or is_noted(module) or not source.is_file():
             continue
         if has_old_bytecode or _has_other_functions(module, source):
-            _behind[module] = module.__spec__
-        if _is_behind(module):
+            _stale[module] = module.__spec__
+        if _is_stale(module):
             continue
         text, assigned = source.read_bytes(), find_names_set_by_callers(module)
         if _is_recent(source) and not _locate_bytecode(source).exists() and not was_noted_with(module, text):
@@ -196,7 +196,7 @@ def _inspect_new_modules(loaded: Mapping[str, ModuleType], files: Mapping[str, P
     for variable in list_assigned_variables(loaded.values()) if explained else ():
         key, _, name = variable.rpartition(".")
         if key in explained and name not in explained[key]:
-            _behind[loaded[key]] = loaded[key].__spec__
+            _stale[loaded[key]] = loaded[key].__spec__
 
 
 def _list_edited_files(root: str, bundle: UserCodeBundle) -> set[Path]:

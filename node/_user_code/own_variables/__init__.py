@@ -10,7 +10,7 @@ nothing changeable pays nothing per step.
 
 Read ``variables.py`` first, which decides what to copy. It relies on these modules:
 
-- ``places.py`` lists the variables, and ``uses.py`` finds out what the code does with each.
+- ``handles.py`` lists the variables, and ``uses.py`` finds out what the code does with each.
 - ``copies.py`` makes the copies, and ``current.py`` swaps them in.
 
 ``watching.py`` asks the user to declare a variable if it is unclear whether agents are meant to share it.

@@ -7,14 +7,14 @@ import functools
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._user_code.own_variables.places import count_entries
+from vicinal.node._user_code.own_variables.handles import count_entries
 from vicinal.node._user_code.shared_state.contents import list_parts
 from vicinal.node._user_code.shared_state.digests import digest_value
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.copies import Copies
     from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
-    from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.own_variables.handles import VariableHandle
 
 # A full comparison is slow. It is made after each of the first steps, counted over all agents, and later only
 # if a copy's identity or length has changed. The number is arbitrary.
@@ -29,47 +29,49 @@ class CopyComparison:
         pickle: pickles any value in the same way.
         is_users: whether a class is the user's.
     Attributes:
-        places: the variables to compare.
+        handles: the variables to compare.
         differing: the labels of the variables of which some copy has differed from the original.
     """
 
     def __init__(
         self,
-        originals: Mapping[Place, Copies],
+        originals: Mapping[VariableHandle, Copies],
         pickle: Callable[[object], Copies],
         is_users: Callable[[type], bool],
     ) -> None:
-        self.places: Iterable[Place] = ()
+        self.handles: Iterable[VariableHandle] = ()
         self.differing: set[str] = set()
         self._originals = originals
         self._pickle = pickle
         self._is_users = is_users
         self._steps = 0
 
-    def watch_steps(self, variables: OwnVariables, slots: Mapping[Place, Slot]) -> None:
+    def watch_steps(self, variables: OwnVariables, slots: Mapping[VariableHandle, Slot]) -> None:
         """Compare an agent's copies after each of its steps, to find even a change that it undoes later."""
-        if self.places:
-            outlines = {place: _outline(slots[place].value) for place in self.places}
+        if self.handles:
+            outlines = {handle: _outline(slots[handle].value) for handle in self.handles}
             variables.after_step = functools.partial(self._look_after_step, slots, outlines)
 
-    def _look_after_step(self, slots: Mapping[Place, Slot], outlines: dict[Place, object]) -> None:
+    def _look_after_step(
+        self, slots: Mapping[VariableHandle, Slot], outlines: dict[VariableHandle, object]
+    ) -> None:
         self._steps += 1
-        for place, before in outlines.items():
-            outlines[place] = _outline(slots[place].value)
-            if self._steps <= _FIRST_STEPS or outlines[place] != before:
-                self._compare_copy(place, slots[place].value)
+        for handle, before in outlines.items():
+            outlines[handle] = _outline(slots[handle].value)
+            if self._steps <= _FIRST_STEPS or outlines[handle] != before:
+                self._compare_copy(handle, slots[handle].value)
 
-    def compare(self, slots: Mapping[Place, Slot]) -> None:
+    def compare(self, slots: Mapping[VariableHandle, Slot]) -> None:
         """Add to ``differing`` what one agent has changed."""
-        for place in self.places:
-            self._compare_copy(place, slots[place].value)
+        for handle in self.handles:
+            self._compare_copy(handle, slots[handle].value)
 
-    def _compare_copy(self, place: Place, value: object) -> None:
-        if place.label not in self.differing and not self._is_unchanged(place, value):
-            self.differing.add(place.label)
+    def _compare_copy(self, handle: VariableHandle, value: object) -> None:
+        if handle.label not in self.differing and not self._is_unchanged(handle, value):
+            self.differing.add(handle.label)
 
-    def _is_unchanged(self, place: Place, value: object) -> bool:
-        original = self._originals[place]
+    def _is_unchanged(self, handle: VariableHandle, value: object) -> bool:
+        original = self._originals[handle]
         try:
             now = self._pickle(value)
         except Exception:  # the agent has put something into it that cannot be pickled

@@ -23,7 +23,7 @@ from vicinal.node._user_code.shared_state.variables import list_wrapped, read_ce
 from vicinal.node._user_code.source_files import is_user_file
 
 if TYPE_CHECKING:
-    from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.own_variables.handles import VariableHandle
     from vicinal.node._user_code.own_variables.variables import Variables
 
 _SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -41,7 +41,7 @@ class Readers:
 
     def __init__(self, variables: Variables, *, with_writes: bool = False) -> None:
         self._is_users = variables.code.is_users_class
-        self._cells = [place for place in variables.places.values() if place.key[1] == ""]
+        self._cells = [handle for handle in variables.handles.values() if handle.key[1] == ""]
         self._with_writes = with_writes
         entry_points = variables.entry_points
         functions = (*variables.code.functions, *(x for x in entry_points if type(x) is FunctionType))
@@ -164,16 +164,16 @@ class Readers:
     def _list_attributes(self) -> set[tuple[int, str]]:
         return {(key, name) for key, table in self._holders.items() for name in self._attributes & {*table}}
 
-    def select(self, places: Iterable[Place]) -> set[Place]:
+    def select(self, handles: Iterable[VariableHandle]) -> set[VariableHandle]:
         """Return those of the variables that the code can see."""
         self._follow_attributes()
         return {
-            place
-            for place in places
-            if place.key in self._keys
-            or place.key[0] in self._whole
-            or (place.key[0] in self._holders and place.key[1] in self._attributes)
-            or not self._values.isdisjoint(map(id, list_parts(place.read(), self._is_users)))
+            handle
+            for handle in handles
+            if handle.key in self._keys
+            or handle.key[0] in self._whole
+            or (handle.key[0] in self._holders and handle.key[1] in self._attributes)
+            or not self._values.isdisjoint(map(id, list_parts(handle.read(), self._is_users)))
         }
 
 

@@ -7,7 +7,7 @@ from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Container
 from typing import Any
 
-from vicinal.node._user_code.own_variables.places import NEUTRAL_BASES
+from vicinal.node._user_code.own_variables.handles import NEUTRAL_BASES
 
 # `pickle` calls the constructor of a subclass of these, with arguments that it may not expect.
 _COLLECTIONS = (defaultdict, OrderedDict, Counter, deque, set)

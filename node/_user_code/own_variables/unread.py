@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
-from vicinal.node._user_code.own_variables.places import UNSET, Place
+from vicinal.node._user_code.own_variables.handles import UNSET, VariableHandle
 from vicinal.node._user_code.own_variables.variables import Variables
 from vicinal.node._user_code.shared_state.contents import list_parts
 
@@ -28,16 +28,16 @@ def hide_unread_values(paths: Sequence[str], objects: Sequence[object] = ()) -> 
     the code mentions is removed.
     """
     variables = Variables(paths, objects, agents=1)
-    values = {note.swap: _blank_note(note) for note in variables.notes}
-    values |= {place.swap: UNSET for place in _list_namesakes(variables)}
+    values = {handle.swap: _blank_add_only(handle) for handle in variables.add_only}
+    values |= {handle.swap: UNSET for handle in _list_namesakes(variables)}
     with OwnVariables(map(Slot, values, values.values()), variables.lock).swapped_in():
         yield
 
 
-def _blank_note(note: Place) -> object:
-    value = note.read()
+def _blank_add_only(handle: VariableHandle) -> object:
+    value = handle.read()
     needs_no_entry = ("=", ".", "A", "S") if isinstance(value, dict) else ("=", ".", "A")
-    is_flat = all(x.tail.startswith(needs_no_entry) for x in note.uses)
+    is_flat = all(x.tail.startswith(needs_no_entry) for x in handle.uses)
     if is_flat and isinstance(value, list | dict | deque):
         (empty := copy.copy(value)).clear()
         return empty
@@ -68,23 +68,23 @@ def _blank(value: Any, outer: set[int]) -> object:
     return value
 
 
-def _list_namesakes(variables: Variables) -> Iterator[Place]:
+def _list_namesakes(variables: Variables) -> Iterator[VariableHandle]:
     """Yield the module variables that the code only seems to mention.
 
     For example, ``config.private`` looks like a mention of the variable ``private`` in any reached module.
     """
     tails = defaultdict[int, list[str]](list)  # by the address of a module's namespace
-    for place in variables.places.values():
-        for part in list_parts(place.read(), variables.code.is_users_class):
+    for handle in variables.handles.values():
+        for part in list_parts(handle.read(), variables.code.is_users_class):
             if type(part) is ModuleType:
-                tails[id(vars(part))] += [x.tail for x in place.uses] if part is place.read() else ["?"]
+                tails[id(vars(part))] += [x.tail for x in handle.uses] if part is handle.read() else ["?"]
     for module in variables.code.list_inner_imports():
         tails[id(vars(module))].append("?")
-    for place in variables.places.values():
-        holder, name = place.key
+    for handle in variables.handles.values():
+        holder, name = handle.key
         found = [re.match(r"\.(\w+) ", tail) for tail in tails.get(holder, ())]
         # If the module itself is passed on, any of its variables may be read.
         names = {match[1] if match else name for match in found}
-        is_data = not (callable(place.read()) or type(place.read()) is ModuleType)
+        is_data = not (callable(handle.read()) or type(handle.read()) is ModuleType)
         if found and name not in names and is_data and not variables.code.mentions_global(holder, name):
-            yield place
+            yield handle

@@ -51,7 +51,7 @@ _PATH = rf"(?:{_STEP})*?"
 # A call that can return an entry, or raise because of one, reads the value. These calls do neither.
 _ADDS = rf"\.(?:{'|'.join(ADDING_METHODS)}|clear|discard|set) [(H]"
 _READS_AND_WRITES = r"\.(?:pop\w*|remove|setdefault|insert|sort|reverse|fill) [(H]"
-_NOTE = re.compile(rf"({_PATH})({_ADDS}[;R]|\.setdefault [(H];|\.(?:append|appendleft|extend) |A[S=]|S)")
+_ADDITION = re.compile(rf"({_PATH})({_ADDS}[;R]|\.setdefault [(H];|\.(?:append|appendleft|extend) |A[S=]|S)")
 _WRITE = re.compile(rf"{_PATH}(?:{_ADDS}|{_READS_AND_WRITES}|A[S=]|S|D)")
 _LOOK = re.compile(r"G(?!AS)|I|N|\.(?:get|items|keys|values|index|count|copy) \(")
 _SUM = re.compile(r"(?:G|\.get \()?\?+")
@@ -105,7 +105,7 @@ class Use(NamedTuple):
     @property
     def adds(self) -> bool:
         """Whether it changes the variable or its value without reading anything, as ``append`` does."""
-        return self.assigns or bool(_NOTE.match(self.tail))
+        return self.assigns or bool(_ADDITION.match(self.tail))
 
     @property
     def writes(self) -> bool:
@@ -124,12 +124,12 @@ def only_add(uses: Sequence[Use]) -> bool:
     for use in uses:
         if use.assigns or (use.tail == "N" and not any(x.assigns for x in uses)):
             continue
-        if not (note := _NOTE.match(use.tail)):
+        if not (addition := _ADDITION.match(use.tail)):
             return False
-        path, action = re.sub(r"\.setdefault [(H]", "G", note[1]), note[2]
+        path, action = re.sub(r"\.setdefault [(H]", "G", addition[1]), addition[2]
         if not action.startswith("A"):
             changed.add(path)
-        if ".setdefault H" in note[1]:
+        if ".setdefault H" in addition[1]:
             return False
         if action.endswith(("H;", "HR")) or (action == "S" and not use.stores_literal):
             stored_in.add(path)

@@ -145,23 +145,23 @@ def _watch_files(folder: Path, errors: list[str], event: str, arguments: tuple[A
             raise PermissionError(file)
 
 
-def _describe_opened_file(place: str) -> str:
-    return f"{place} opens a file on import, which the containers do not have; {_READ_IT_FIRST}"
+def _describe_opened_file(location: str) -> str:
+    return f"{location} opens a file on import, which the containers do not have; {_READ_IT_FIRST}"
 
 
 def _describe_failure(folder: Path, error: BaseException) -> str:
     frames = _list_frames_in(folder, traceback.extract_tb(error.__traceback__))
-    place = _format_frame(folder, frames[-1]) if frames else "the agent's code"
+    location = _format_frame(folder, frames[-1]) if frames else "the agent's code"
     if isinstance(error, OSError):
-        return _describe_opened_file(place)
+        return _describe_opened_file(location)
     if isinstance(error, NameError) and error.name:
         return (
-            f"{place} needs `{error.name}` before it has a value, as when decorators register classes or "
+            f"{location} needs `{error.name}` before it has a value, as when decorators register classes or "
             "inner functions call each other; move this code to the top level of a module beside the script"
         )
     return (
-        f"{place} fails without your script, its arguments and its environment ({error!r:.200}); pass what "
-        "it needs as rules= or private="
+        f"{location} fails without your script, its arguments and its environment ({error!r:.200}); pass "
+        "what it needs as rules= or private="
     )
 
 

@@ -310,7 +310,7 @@ def _find_global_draws() -> dict[int, tuple[Any, ...]]:
     if hasattr(torch := sys.modules.get("torch"), "default_generator"):
         names.append((cast("ModuleType", torch), "default_generator"))
     recipes: dict[int, tuple[Any, ...]] = {
-        id(getattr(*place)): (getattr, place) for place in names if not isinstance(getattr(*place), type)
+        id(getattr(*pair)): (getattr, pair) for pair in names if not isinstance(getattr(*pair), type)
     }
     return recipes | {id(np.random.get_bit_generator()): (np.random.get_bit_generator, ())}
 

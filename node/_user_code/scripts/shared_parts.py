@@ -14,7 +14,7 @@ from numpy.lib.array_utils import byte_bounds
 
 from vicinal.node._user_code.overlapping_arrays import group_overlapping, list_arrays
 from vicinal.node._user_code.own_variables.current_values import list_module_namespaces
-from vicinal.node._user_code.own_variables.places import Place, Places
+from vicinal.node._user_code.own_variables.handles import VariableHandle, VariableIndex
 from vicinal.node._user_code.script_copy import place_view
 from vicinal.node._user_code.shared_state.variables import list_mentions
 
@@ -68,7 +68,7 @@ def find_shared_parts(
     return SharedParts({x.key[0]: modules[x.key[0]] for x in split}, views)
 
 
-def list_split_variables(code: AgentCode) -> list[Place]:
+def list_split_variables(code: AgentCode) -> list[VariableHandle]:
     """Return the module variables that a copy would split in two.
 
     A copied closure gets globals of its own, so that it works where its module cannot be imported. That is
@@ -83,7 +83,9 @@ def list_split_variables(code: AgentCode) -> list[Place]:
     modules = list_module_namespaces(code)
     split = {key for key in _list_globals(closures) & imported if key[0] in modules}
     return (
-        [place for place in _list_changed(code) if place.key in split and not place.is_note] if split else []
+        [handle for handle in _list_changed(code) if handle.key in split and not handle.is_add_only]
+        if split
+        else []
     )
 
 
@@ -95,11 +97,11 @@ def is_changed_through_another(array: object, code: AgentCode) -> bool:
     sharing = [x for x in values if type(x) is np.ndarray and group_overlapping([array, x])]
     if not sharing:
         return False
-    return any(place.read() is x for place in _list_changed(code) for x in (array, *sharing))
+    return any(handle.read() is x for handle in _list_changed(code) for x in (array, *sharing))
 
 
-def _list_changed(code: AgentCode) -> list[Place]:
-    return [place for place in Places(code, code.entry_points).by_key.values() if place.is_written]
+def _list_changed(code: AgentCode) -> list[VariableHandle]:
+    return [handle for handle in VariableIndex(code, code.entry_points).by_key.values() if handle.is_written]
 
 
 def _list_globals(functions: Iterable[FunctionType]) -> set[tuple[int, str]]:

@@ -34,7 +34,7 @@ from vicinal.node._user_code.scripts.expressions import (
     still_gives,
 )
 from vicinal.node._user_code.scripts.sources import (
-    Place,
+    Snippet,
     change_indentation,
     find_function,
     list_assigned_attributes,
@@ -174,14 +174,14 @@ class ModuleWriter:
         """Return the blocks in the script's order, but each after those that it needs at import time."""
         ordered: dict[str, str] = {}
 
-        def place(name: str, waiting: tuple[str, ...] = ()) -> None:
+        def visit(name: str, waiting: tuple[str, ...] = ()) -> None:
             if name in self._blocks and name not in ordered and name not in waiting:
                 for needed in list_globals(self._blocks[name].text, at_import=True):
-                    place(needed, (*waiting, name))
+                    visit(needed, (*waiting, name))
                 ordered[name] = self._blocks[name].text
 
         for name in sorted(self._blocks, key=lambda name: self._blocks[name].order):
-            place(name)
+            visit(name)
         return ordered.values()
 
     def _invent_name(self, hint: str) -> str:
@@ -216,19 +216,19 @@ class ModuleWriter:
         else:
             self._add_block(name, *self._write_value(name, value, bindings, scope), scope)
 
-    def _add_block(self, name: str, place: Place | None, text: str, scope: Mapping[str, Any]) -> None:
+    def _add_block(self, name: str, snippet: Snippet | None, text: str, scope: Mapping[str, Any]) -> None:
         """Add some text, and the variables of ``scope`` that it uses."""
-        without_place = _FIRST if name in self._script else _LAST  # constants come first
-        self._blocks[name] = _Block(place.order if place else without_place, text)
+        default_order = _FIRST if name in self._script else _LAST  # constants come first
+        self._blocks[name] = _Block(snippet.order if snippet else default_order, text)
         if (
-            place
+            snippet
             and scope.get("annotations") is __future__.annotations
             and is_users_module(scope["__name__"])
         ):
             self._imports["from __future__ import annotations"] = (-1, 0)
         for submodule in list_named_submodules(text, scope):
             self._imports.setdefault(f"import {submodule}", _FIRST)
-        hints = list_quoted_hints(place.node) if place and isinstance(place.node, ast.ClassDef) else []
+        hints = list_quoted_hints(snippet.node) if snippet and isinstance(snippet.node, ast.ClassDef) else []
         for used in (*list_globals(text), *(x for x in hints if callable(scope.get(x)))):
             if used in _UNTRACEABLE:
                 raise UserError(f"{name} uses {used}, so what it needs cannot be found; {USE_MODULE}")
@@ -237,11 +237,11 @@ class ModuleWriter:
             elif (home := find_import(vars(builtins).get(used))) and home[0].startswith("IPython"):
                 self._define(used, vars(builtins)[used], scope)  # only a notebook has it built in
 
-    def _add_import(self, name: str, value: Any, bindings: list[Place]) -> bool:
+    def _add_import(self, name: str, value: Any, bindings: list[Snippet]) -> bool:
         """Add the imports that give an object its name. Return False if it is not imported."""
         if value is sys.modules["__main__"]:
             raise UserError(f"the agent's code uses the script itself, as {name}; {USE_MODULE}")
-        lines = {line: place.order for place in bindings if (line := place.read_import(name, value))}
+        lines = {line: snippet.order for snippet in bindings if (line := snippet.read_import(name, value))}
         if not lines and isinstance(value, ModuleType):
             lines = {f"import {_format_alias(value.__name__, name)}": _FIRST}
         elif not lines and (home := find_import(value)):
@@ -252,16 +252,16 @@ class ModuleWriter:
         return bool(lines)
 
     def _write_value(
-        self, name: str, value: Any, bindings: list[Place], scope: Mapping[str, Any]
-    ) -> tuple[Place | None, str]:
+        self, name: str, value: Any, bindings: list[Snippet], scope: Mapping[str, Any]
+    ) -> tuple[Snippet | None, str]:
         """Return the original statement, if any, and the text for a class, a decorated function or data."""
         if definition := _find_definition(name, value, bindings):
             return definition, definition.read() + self._spell_later_attributes(name, value, scope)
-        assignments = [(place, x) for place in bindings if (x := place.find_assigned(name)) is not None]
-        for place, expression in assignments:
+        assignments = [(snippet, x) for snippet in bindings if (x := snippet.find_assigned(name)) is not None]
+        for snippet, expression in assignments:
             if still_gives(expression, value, scope):
-                return place, place.read_assignment(name)
-        latest = next((place for place, _ in assignments), None)
+                return snippet, snippet.read_assignment(name)
+        latest = next((snippet for snippet, _ in assignments), None)
         if _is_made_by_call(value) and latest and reads_no_data(assignments[0][1], scope):
             return latest, latest.read_assignment(name)
         if isinstance(value, type):
@@ -279,7 +279,7 @@ class ModuleWriter:
         return "\n\n" + "".join(lines) if lines else ""
 
     def _add_function(
-        self, name: str, function: FunctionType, bindings: list[Place], scope: Mapping[str, Any]
+        self, name: str, function: FunctionType, bindings: list[Snippet], scope: Mapping[str, Any]
     ) -> None:
         """Add a definition with the live defaults, inside a factory if it is a closure."""
         code = function.__code__
@@ -287,28 +287,28 @@ class ModuleWriter:
             self._add_block(name, *self._write_value(name, function, bindings, scope), scope)
             return
         scope = function.__globals__
-        if (place := find_function(code, scope)) is None:
+        if (snippet := find_function(code, scope)) is None:
             raise UserError(
                 f"the source text of {name} cannot be found; define it in a script's file, or in a "
                 "notebook's cell without a magic such as %%time, and run that again after an edit"
             )
-        self._secrets.allow_literals([place.source])
-        defaults = self._spell_changed_defaults(function, place)
-        if _is_only_registered(function, place):
-            bare = copy.copy(place.node)
+        self._secrets.allow_literals([snippet.source])
+        defaults = self._spell_changed_defaults(function, snippet)
+        if _is_only_registered(function, snippet):
+            bare = copy.copy(snippet.node)
             bare.decorator_list = []
-            text = place.comments + place._replace(node=bare).read(defaults)
+            text = snippet.comments + snippet._replace(node=bare).read(defaults)
         else:
-            text = place.read(defaults)
+            text = snippet.read(defaults)
         self.copied_globals.update((id(scope), used) for used in list_mentions(code).globals)
         if code.co_freevars or code.co_name not in (name, "<lambda>"):
-            self._add_closure(name, function, place, text)
+            self._add_closure(name, function, snippet, text)
         else:
-            self._add_block(name, place, text if place.is_definition else f"{name} = {text}", scope)
+            self._add_block(name, snippet, text if snippet.is_definition else f"{name} = {text}", scope)
 
-    def _spell_changed_defaults(self, function: FunctionType, place: Place) -> dict[ast.expr, str]:
+    def _spell_changed_defaults(self, function: FunctionType, snippet: Snippet) -> dict[ast.expr, str]:
         """Return the value of each default whose expression no longer gives it."""
-        arguments = place.node.args
+        arguments = snippet.node.args
         names = [x.arg for x in (*arguments.posonlyargs, *arguments.args)]
         defaults = [
             *zip(names[::-1], arguments.defaults[::-1], (function.__defaults__ or ())[::-1], strict=False)
@@ -324,23 +324,23 @@ class ModuleWriter:
             if not still_gives(node, value, scope)
         }
 
-    def _add_closure(self, name: str, function: FunctionType, place: Place, text: str) -> None:
+    def _add_closure(self, name: str, function: FunctionType, snippet: Snippet, text: str) -> None:
         """Write a closure as a call of a factory function. Closures with the same text share one factory."""
         code = function.__code__
         free = dict(zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True))
-        changed = (x for node in ast.walk(place.node) if isinstance(node, ast.Nonlocal) for x in node.names)
+        changed = (x for node in ast.walk(snippet.node) if isinstance(node, ast.Nonlocal) for x in node.names)
         if variable := next((x for x in changed if x in free), None):
             raise UserError(f"{name} changes {variable} of the function around it; {USE_MODULE}")
         if free.get(code.co_name) is function:  # it calls itself
             del free[code.co_name]
-        body = f"{text}\n\nreturn {code.co_name}" if place.is_definition else f"return {text}"
+        body = f"{text}\n\nreturn {code.co_name}" if snippet.is_definition else f"return {text}"
         definition = f"({', '.join(free)}):\n{change_indentation(body, '', '    ')}"
         if definition not in self._factories:
-            factory = self._invent_name(f"_make_{code.co_name if place.is_definition else 'function'}")
+            factory = self._invent_name(f"_make_{code.co_name if snippet.is_definition else 'function'}")
             self._factories[definition] = factory
-            self._add_block(factory, place, f"def {factory}{definition}", function.__globals__)
+            self._add_block(factory, snippet, f"def {factory}{definition}", function.__globals__)
         given = ", ".join(f"{key}={self._speller.spell_argument(x, key)}" for key, x in free.items())
-        self._blocks[name] = _Block(place.order, f"{name} = {self._factories[definition]}({given})")
+        self._blocks[name] = _Block(snippet.order, f"{name} = {self._factories[definition]}({given})")
 
 
 def _find_script_globals(objects: Iterable[object]) -> dict[str, Any]:
@@ -352,30 +352,30 @@ def _find_script_globals(objects: Iterable[object]) -> dict[str, Any]:
     return vars(sys.modules["__main__"])
 
 
-def _find_definition(name: str, value: Any, bindings: list[Place]) -> Place | None:
+def _find_definition(name: str, value: Any, bindings: list[Snippet]) -> Snippet | None:
     """Return the statement that defines a class, a type alias or a decorated function."""
     if not (callable(value) or isinstance(value, TypeAliasType)):
         return None
     members = vars(value).values() if isinstance(value, type) else [inspect.unwrap(value)]
     codes = [member.__code__ for member in members if type(member) is FunctionType]
-    definitions = [place for place in bindings if place.is_definition]
+    definitions = [snippet for snippet in bindings if snippet.is_definition]
     # A cell may have been run again, or a branch not at all.
-    place = next((x for x in definitions if any(map(x.holds, codes))), None)
-    if place is None and bindings and bindings[0].find_assigned(name) is None:
-        place = next(iter(definitions), None)
-    if place is None or not hasattr(place.node, "args"):
-        return place
-    return place if place.node.decorator_list and not _is_only_registered(value, place) else None
+    snippet = next((x for x in definitions if any(map(x.holds, codes))), None)
+    if snippet is None and bindings and bindings[0].find_assigned(name) is None:
+        snippet = next(iter(definitions), None)
+    if snippet is None or not hasattr(snippet.node, "args"):
+        return snippet
+    return snippet if snippet.node.decorator_list and not _is_only_registered(value, snippet) else None
 
 
-def _is_only_registered(function: Any, place: Place) -> bool:
+def _is_only_registered(function: Any, snippet: Snippet) -> bool:
     """Return whether the script's own decorators have only registered a function, and left it unchanged.
 
     Such decorators are not written, because the registry that they filled is written with its current value.
     """
-    if type(function) is not FunctionType or vars(function) or not place.holds(function.__code__):
+    if type(function) is not FunctionType or vars(function) or not snippet.holds(function.__code__):
         return False
-    names = [ast.unparse(getattr(x, "func", x)) for x in getattr(place.node, "decorator_list", ())]
+    names = [ast.unparse(getattr(x, "func", x)) for x in getattr(snippet.node, "decorator_list", ())]
     decorators = [function.__globals__.get(name) for name in names]
     return bool(names) and all(getattr(x, "__globals__", None) is function.__globals__ for x in decorators)
 

@@ -16,7 +16,7 @@ _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 _NO_COMMENTS = ("#!", "# %%", "# -*-")  # these lines are meant for a shell or an editor
 
 
-class Place(NamedTuple):
+class Snippet(NamedTuple):
     """A statement or lambda, with the text that it is in.
 
     Attributes:
@@ -121,10 +121,10 @@ def change_indentation(text: str, old: str, new: str) -> str:
     return "\n".join(line if k in kept or not line else new + line.removeprefix(old) for k, line in lines)
 
 
-def list_bindings(name: str, scope: Mapping[str, Any]) -> list[Place]:
+def list_bindings(name: str, scope: Mapping[str, Any]) -> list[Snippet]:
     """Return the statements outside functions that may have given a global its value, the latest first."""
     return [
-        Place(node, source, number)
+        Snippet(node, source, number)
         for number, source in reversed(list(enumerate(list_sources(scope))))
         for node, names in reversed(_index_statements(source))
         if name in names or "*" in names
@@ -154,7 +154,7 @@ def list_names_in_targets(scope: Mapping[str, Any]) -> set[str]:
     return names
 
 
-def find_function(code: CodeType, scope: Mapping[str, Any]) -> Place | None:
+def find_function(code: CodeType, scope: Mapping[str, Any]) -> Snippet | None:
     """Return the ``def`` or lambda from which some code was compiled, or None if its text is unknown."""
     source = _read_file(code.co_filename)
     found = None
@@ -164,7 +164,7 @@ def find_function(code: CodeType, scope: Mapping[str, Any]) -> Place | None:
     if found is None:
         return None
     numbers = (k for k, text in enumerate(list_sources(scope)) if text.strip() == source.strip())
-    return Place(found, source, max(numbers, default=0))
+    return Snippet(found, source, max(numbers, default=0))
 
 
 def _is_body_of(body: Any, code: CodeType) -> bool:

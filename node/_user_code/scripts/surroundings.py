@@ -43,14 +43,14 @@ def check_function(function: FunctionType, included: Collection[Path]) -> Iterat
         included: the data files that the containers get.
     """
     code = function.__code__
-    if (place := find_function(code, function.__globals__)) is None:
+    if (snippet := find_function(code, function.__globals__)) is None:
         return  # a dataclass has generated it
     scope = {name: x for name, x in function.__globals__.items() if name not in code.co_varnames}
     scope |= zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True)
-    nodes = list(ast.walk(place.node))
+    nodes = list(ast.walk(snippet.node))
     texts = [text for node in nodes if (text := _read_text(node, scope))]
     words = {getattr(node, key, "") for node in nodes for key in ("id", "attr")}
-    name = code.co_name if place.is_definition else f"the lambda in line {code.co_firstlineno}"
+    name = code.co_name if snippet.is_definition else f"the lambda in line {code.co_firstlineno}"
     if "__subclasses__" in words and scope["__name__"] == "__main__":
         raise UserError(f"{name} uses __subclasses__, so what it needs cannot be found; move it to a module")
     if calls := [node for node in nodes if isinstance(node, ast.Call) and _opens_file(node, scope)]:

@@ -25,14 +25,14 @@ _DEAD_ENDS = (ModuleType, FrameType, logging.Logger)  # not searched, because th
 _left = weakref.WeakValueDictionary[int, object]()  # the leftovers that are still alive, by id
 
 
-class StartMark:
+class ExecutionMark:
     """Marks the objects of one execution of a program.
 
     Its sockets and streams refer to the mark, and after it has ended so do its globals.
     """
 
 
-def note_leftovers(mark: StartMark, namespaces: Iterable[dict[str, Any]]) -> set[int]:
+def note_leftovers(mark: ExecutionMark, namespaces: Iterable[dict[str, Any]]) -> set[int]:
     """Remember the mark and the globals of an execution that has ended, and return their ids."""
     objects: list[object] = [mark]
     for namespace in namespaces:
@@ -92,7 +92,7 @@ def _reaches_leftover(package: str, roots: list[object], seen: set[int], ignored
         kind = type(one)
         if id(one) in _left and id(one) not in ignored:
             is_constant = id(one) in imported or issubclass(kind, type | enum.Enum)
-            if kind is StartMark or (name_package(kind) == package and not is_constant):
+            if kind is ExecutionMark or (name_package(kind) == package and not is_constant):
                 return True
         if name_package(kind) == "vicinal":
             waiting.append(inspect.getattr_static(one, "program_mark", None))

@@ -20,7 +20,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from vicinal._explore.programs.internals import list_process_variables
-from vicinal._explore.programs.leftovers import StartMark, name_package, note_leftovers
+from vicinal._explore.programs.leftovers import ExecutionMark, name_package, note_leftovers
 from vicinal._explore.programs.streams import STANDARD_STREAMS, BorrowedStream
 from vicinal._explore.scheduling.call_sites import is_outside_program
 from vicinal.node._user_code.source_files import is_user_file
@@ -111,7 +111,7 @@ class Process:
         self.socket_timeout: float | None = None
         self.file_locks: dict[int, FileLock] = {}
         self.standard_descriptors = {0, 1, 2}
-        self.mark = StartMark()
+        self.mark = ExecutionMark()
         self.leftovers: set[int] = set()
         self._other_folder = os.getcwd()  # the test's folder while entered, and otherwise the program's
         lent = {name: stream for name in STANDARD_STREAMS if (stream := getattr(sys, name)) is not None}

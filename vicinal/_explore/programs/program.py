@@ -88,7 +88,7 @@ class Program:
         self._is_over = False
         self._main_result: BaseException | None = None
         self._exceptions: dict[str, None] = {}  # descriptions of the exceptions that it has survived
-        self.last_words = ""
+        self.exit_details = ""
         self.main = self.start_thread(
             threading.Thread(name="MainThread", daemon=False), functools.partial(self._run_main, command)
         )
@@ -253,7 +253,7 @@ class Program:
         if isinstance(error, Spinning):
             return _ADVICE_ON_SPINS
         is_exit = self.exit.done() and not self.exit.cancelled() and error is self.exit.result()
-        return self.last_words if is_exit else ""
+        return self.exit_details if is_exit else ""
 
     # The end
 
@@ -263,9 +263,9 @@ class Program:
         thread.suspend()
         raise AssertionError("an ended program's thread cannot wait")
 
-    def _exit(self, error: BaseException, last_words: str) -> None:
+    def _exit(self, error: BaseException, exit_details: str) -> None:
         if not self.exit.done():
-            self.last_words = last_words
+            self.exit_details = exit_details
             self.exit.set_result(error)
             self.end_connections()
 

@@ -287,7 +287,7 @@ _FUNCTIONS = {id(real): (real, replacement) for real, replacement in _build_func
 # id of a replacement -> the real function. If two share a replacement, the first of them is restored.
 _ORIGINALS = {id(replacement): real for real, replacement in reversed(_FUNCTIONS.values())}
 _searched: dict[str, object] = {}  # sys.modules as it was at the last search
-_places: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name that may need replacing
+_bindings: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name that may need replacing
 
 
 def _search_module(name: str, module: object) -> list[tuple[dict[str, Any], str]]:
@@ -309,11 +309,11 @@ def _search_new_modules() -> list[tuple[dict[str, Any], str]]:
     if modules == _searched:
         return []
     new = {name: module for name, module in modules.items() if _searched.get(name) is not module}
-    places = [place for name, module in new.items() for place in _search_module(name, module)]
+    bindings = [binding for name, module in new.items() for binding in _search_module(name, module)]
     _searched.clear()
     _searched.update(modules)
-    _places.extend(places)
-    return places
+    _bindings.extend(bindings)
+    return bindings
 
 
 def _restore_in_new_modules() -> None:
@@ -337,11 +337,11 @@ def replace_threads_and_system_calls() -> Iterator[None]:
         for owner, name, _, new in attributes:
             setattr(owner, name, new)
         # The main module is searched each time, because that of a notebook keeps changing.
-        places = [*_places, *_search_module("__main__", sys.modules.get("__main__"))]
-        places += [
+        bindings = [*_bindings, *_search_module("__main__", sys.modules.get("__main__"))]
+        bindings += [
             (vars(handler), "lock") for logger in (logging.root, *loggers) for handler in logger.handlers
         ]
-        _replace_names(places, names)
+        _replace_names(bindings, names)
         yield
     finally:
         for namespace, name, old, new in names:
@@ -355,17 +355,17 @@ def replace_threads_and_system_calls() -> Iterator[None]:
         logging.disable(disabled_below)  # which also clears the loggers' caches
 
 
-def _replace_names(places: list[tuple[dict[str, Any], str]], done: list[Any]) -> None:
+def _replace_names(bindings: list[tuple[dict[str, Any], str]], done: list[Any]) -> None:
     """Replace functions first, and then the ``OLD_OBJECTS``, whose replacements are built with them.
 
     Each change is appended to ``done``, so that it can be undone.
     """
-    for namespace, name in places:
+    for namespace, name in bindings:
         if id(old := namespace.get(name)) in _FUNCTIONS:
             namespace[name] = _FUNCTIONS[id(old)][1]
             done.append((namespace, name, old, namespace[name]))
     made: dict[int, object] = {}  # one object may have several names
-    for namespace, name in places:
+    for namespace, name in bindings:
         if type(old := namespace.get(name)) in internals.OLD_OBJECTS:
             namespace[name] = made.setdefault(id(old), internals.OLD_OBJECTS[type(old)](old))
             done.append((namespace, name, old, namespace[name]))

@@ -102,7 +102,7 @@ async def run_program(
         if restart is None or isinstance(error, Deadlock):
             raise error
         if loop.time() <= _START_SECONDS:
-            running.last_words = (
+            running.exit_details = (
                 "\nThe program has exited before it waited for anything, so it is not restarted."
             )
             raise error

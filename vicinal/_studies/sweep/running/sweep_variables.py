@@ -20,7 +20,7 @@ from vicinal.errors import UserError
 from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
 
 if TYPE_CHECKING:
-    from vicinal.node._user_code.own_variables.places import Place
+    from vicinal.node._user_code.own_variables.handles import VariableHandle
     from vicinal.node._user_code.own_variables.variables import Variables
     from vicinal.topologies import LoadedScenario
 
@@ -59,8 +59,8 @@ class SweepVariables:
         """Let ``metrics`` see in the ``with`` block what the run has made of the renewed variables."""
         slots: list[Slot] = []
         if self.of_metrics:
-            of_agents = _name_places(find_variables(loaded).places.values())
-            own = _name_places(_list_places(metrics))
+            of_agents = _name_handles(find_variables(loaded).handles.values())
+            own = _name_handles(_list_handles(metrics))
             pairs = ((name, source) for name, source in self.of_metrics if source in of_agents)
             slots = [Slot(own[name].swap, of_agents[source].read()) for name, source in pairs]
         with _swap_in(slots):
@@ -82,52 +82,54 @@ def plan_sweep_variables(
         notices = [
             *watching.list_notices_ahead(variables),
             *watching.list_lost(variables.shared, advice),
-            *watching.list_lost(variables.notes if in_workers else (), f"use one job, {advice}"),
+            *watching.list_lost(variables.add_only if in_workers else (), f"use one job, {advice}"),
         ]
         refuse_faults(loaded, notices)
-        places = {*variables.shared, *(x for x in variables.notes if x.label in watching.read_in_call)}
-        renewed.update(place.label for place in places)
-        if places and metrics is not None:
-            of_metrics.update(_match_places(variables, places, metrics))
-        needs_originals |= any(note.label in watching.read_only_later for note in variables.notes)
+        handles = {*variables.shared, *(x for x in variables.add_only if x.label in watching.read_in_call)}
+        renewed.update(handle.label for handle in handles)
+        if handles and metrics is not None:
+            of_metrics.update(_match_handles(variables, handles, metrics))
+        needs_originals |= any(handle.label in watching.read_only_later for handle in variables.add_only)
     return SweepVariables(frozenset(renewed), frozenset(of_metrics), needs_originals)
 
 
-def _match_places(variables: Variables, places: set[Place], metrics: object) -> Iterator[tuple[_Name, _Name]]:
-    """Yield the variables of ``metrics`` that are one of the agents' ``places``, each with that one."""
+def _match_handles(
+    variables: Variables, handles: set[VariableHandle], metrics: object
+) -> Iterator[tuple[_Name, _Name]]:
+    """Yield the variables of ``metrics`` that are one of the agents' ``handles``, each with that one."""
     from vicinal.node._user_code.own_variables.readers import Readers
 
-    read = Readers(variables).add_functions([metrics]).select(places)
-    own = _name_places(_list_places(metrics))
-    for source, place in _name_places(variables.places.values()).items():
-        if place not in read:
+    read = Readers(variables).add_functions([metrics]).select(handles)
+    own = _name_handles(_list_handles(metrics))
+    for source, handle in _name_handles(variables.handles.values()).items():
+        if handle not in read:
             continue
-        if not (names := [name for name, other in own.items() if _is_same_variable(place, other)]):
+        if not (names := [name for name, other in own.items() if _is_same_variable(handle, other)]):
             raise UserError(
-                f"metrics: reaches {place.label} only inside another value, and so would miss the new copy "
+                f"metrics: reaches {handle.label} only inside another value, and so would miss the new copy "
                 "that each run gets; expected that it names the variable, or that the agents return its value"
             )
         yield from ((name, source) for name in names)
 
 
-def _is_same_variable(first: Place, second: Place) -> bool:
+def _is_same_variable(first: VariableHandle, second: VariableHandle) -> bool:
     from vicinal.node._user_code.own_variables.copies import is_constant
 
     return first.key == second.key or (first.read() is second.read() and not is_constant(first.read(), ()))
 
 
-def _list_places(function: object) -> Iterable[Place]:
-    from vicinal.node._user_code.own_variables.places import list_places
+def _list_handles(function: object) -> Iterable[VariableHandle]:
+    from vicinal.node._user_code.own_variables.handles import list_handles
 
-    return list_places([function])
+    return list_handles([function])
 
 
-def _name_places(places: Iterable[Place]) -> dict[_Name, Place]:
+def _name_handles(handles: Iterable[VariableHandle]) -> dict[_Name, VariableHandle]:
     earlier = Counter[str]()
     named = {}
-    for place in places:
-        named[place.label, earlier[place.label]] = place
-        earlier[place.label] += 1
+    for handle in handles:
+        named[handle.label, earlier[handle.label]] = handle
+        earlier[handle.label] += 1
     return named
 
 

@@ -49,7 +49,7 @@ type Access = tuple[Callable[[], Any], Callable[[Any], Any]]
 
 
 @dataclass(eq=False)
-class Place:
+class VariableHandle:
     """A handle on one variable, with all that the agents' code does to it.
 
     Attributes:
@@ -59,7 +59,7 @@ class Place:
         swap: assigns to it, and returns the previous value.
         may_be_assigned: whether code assigns to an attribute of this name on some object, which may be this
             variable's holder.
-        is_note: whether code only adds to it, as with ``log.append(x)``, and never reads it.
+        is_add_only: whether code only adds to it, as with ``log.append(x)``, and never reads it.
     """
 
     key: tuple[int, str | int]
@@ -68,7 +68,7 @@ class Place:
     swap: Callable[[Any], Any]
     uses: list[Use] = field(default_factory=list)
     may_be_assigned: bool = False
-    is_note: bool = False
+    is_add_only: bool = False
 
     @property
     def is_written(self) -> bool:
@@ -90,7 +90,7 @@ def count_entries(value: Any) -> int | None:
     return len(value) if type(value) in _CONTAINERS else None
 
 
-class Places:
+class VariableIndex:
     """Finds all variables that some code can reach, and what the code does with each.
 
     Attributes:
@@ -103,14 +103,14 @@ class Places:
     """
 
     def __init__(self, code: AgentCode, entry_points: Iterable[object]) -> None:
-        self.by_key: dict[tuple[int, str | int], Place] = {}
+        self.by_key: dict[tuple[int, str | int], VariableHandle] = {}
         self.objects: dict[int, object] = {}
         self.uses: list[Use] = []
         self._code = code
         self.attributes = defaultdict[str, list[Use]](list)
         # The names that the code has for a holder, by its address.
         self._names = defaultdict[int, set[str]](set)
-        self._mentions: list[tuple[Place, Use, FunctionType]] = []
+        self._mentions: list[tuple[VariableHandle, Use, FunctionType]] = []
         entry_points = list(entry_points)
         for function in _list_called_functions(code, entry_points):
             self._add_function(function)
@@ -121,7 +121,7 @@ class Places:
             self._add_attributes(cls, cls.__qualname__, {"cls", "__class__", ""})
         for function in code.functions:
             self._add_attributes(function, function.__qualname__, set())
-        values = [*entry_points, *(place.read() for place in self.by_key.values())]
+        values = [*entry_points, *(handle.read() for handle in self.by_key.values())]
         for value in values:  # the list grows
             if id(value) not in self.objects and len(self.objects) < _MAX_OBJECTS:
                 values += self._open(value)
@@ -132,10 +132,10 @@ class Places:
         self.has_callbacks = any(use.name in _BETWEEN_STEPS for use in self.uses)
         if not self.has_callbacks:  # threads and callbacks would not see their agent's copy of os.environ
             self._add_environment()
-        for place, use, function in self._mentions:
-            place.uses += self._follow(use, function, _MAX_CALLS)
-        for place in self.by_key.values():
-            place.is_note = only_add(place.uses)
+        for handle, use, function in self._mentions:
+            handle.uses += self._follow(use, function, _MAX_CALLS)
+        for handle in self.by_key.values():
+            handle.is_add_only = only_add(handle.uses)
 
     def _follow(self, use: Use, function: FunctionType, calls: int) -> list[Use]:
         """Follow a value into the function that it is passed to, or the attribute that it is stored in.
@@ -211,13 +211,13 @@ class Places:
                 continue
             if use.scope == "global":  # perhaps a builtin, or a variable that some function creates
                 label = f"{module}.{use.name}".lstrip(".")
-                place = self._add(namespace, use.name, label, _access_entry(namespace, use.name))
+                handle = self._add(namespace, use.name, label, _access_entry(namespace, use.name))
             elif use.scope == "cell" and use.name in cells and not use.name.startswith("__"):
-                place = self._add(cells[use.name], "", use.name, _access_cell(cells[use.name]))
+                handle = self._add(cells[use.name], "", use.name, _access_cell(cells[use.name]))
             else:
                 continue
-            self._mentions.append((place, use, function))
-            self._names[id(place.read())].add(use.name)
+            self._mentions.append((handle, use, function))
+            self._names[id(handle.read())].add(use.name)
         self._add_defaults(function)
 
     def _note_attribute(self, use: Use, function: FunctionType) -> None:
@@ -257,9 +257,9 @@ class Places:
         self, holder: object, key: str | int, function: Any, name: str, access: Access
     ) -> None:
         """Add the default or the bound argument of a parameter, with what the function does to that."""
-        place = self._add(holder, key, f"{getattr(function, '__name__', 'partial')}.{name}", access)
+        handle = self._add(holder, key, f"{getattr(function, '__name__', 'partial')}.{name}", access)
         uses = _list_parameter_uses(function, name) if type(function) is FunctionType else []
-        self._mentions += [(place, use, function) for use in uses or [_ANY_USE]]
+        self._mentions += [(handle, use, function) for use in uses or [_ANY_USE]]
 
     def _add_attributes(
         self, holder: Any, label: str, owners: set[str], classes: Container[str] = ()
@@ -286,17 +286,17 @@ class Places:
             if not exists or name.endswith("__") or name == "_abc_impl":
                 continue
             if bases:
-                place = self._add(holder, name, f"{label}.{name}", _access_class_attribute(holder, name))
-                own_uses = [_relate_to_class(use, place.read(), owners) for use in own_uses]
+                handle = self._add(holder, name, f"{label}.{name}", _access_class_attribute(holder, name))
+                own_uses = [_relate_to_class(use, handle.read(), owners) for use in own_uses]
             else:
-                place = self._add(table, name, f"{label}.{name}", _access_entry(table, name))
-            place.uses += own_uses
-            place.may_be_assigned |= may_be_assigned and not callable(place.read())
+                handle = self._add(table, name, f"{label}.{name}", _access_entry(table, name))
+            handle.uses += own_uses
+            handle.may_be_assigned |= may_be_assigned and not callable(handle.read())
 
-    def _add(self, holder: object, key: str | int, label: str, access: Access) -> Place:
+    def _add(self, holder: object, key: str | int, label: str, access: Access) -> VariableHandle:
         if (id(holder), key) not in self.by_key:
             label = label.rpartition("<locals>.")[2]  # the name that the user would write in `variables=`
-            self.by_key[id(holder), key] = Place((id(holder), key), label, *access)
+            self.by_key[id(holder), key] = VariableHandle((id(holder), key), label, *access)
         return self.by_key[id(holder), key]
 
     def _is_plain(self, value: object) -> bool:
@@ -307,10 +307,10 @@ class Places:
         return not any("__slots__" in vars(x) and x.__name__ not in NEUTRAL_BASES for x in kind.__mro__)
 
 
-def list_places(functions: Sequence[object]) -> list[Place]:
+def list_handles(functions: Sequence[object]) -> list[VariableHandle]:
     """Return the variables that other code than the agents' can reach, such as conditions."""
     parts = [part for function in functions for part in list_parts(function, lambda cls: False)]
-    return list(Places(AgentCode((), parts), functions).by_key.values())
+    return list(VariableIndex(AgentCode((), parts), functions).by_key.values())
 
 
 def _relate_to_class(use: Use, value: object, owners: Container[str]) -> Use:
