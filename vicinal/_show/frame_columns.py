@@ -16,7 +16,7 @@ def has_large_integers(cells: Iterable[object]) -> bool:
 
 
 def _is_float(number: int) -> bool:
-    return abs(number) >> 1023 == 0 and float(number) == number
+    return abs(number) < 2**1023 and float(number) == number  # the bound keeps float() from overflowing
 
 
 def build_frame(library: ModuleType, columns: Mapping[str, list[Any]]) -> Any:
