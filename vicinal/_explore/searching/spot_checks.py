@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.notice import Notice
 from vicinal._explore.scheduling.audit import EXEMPT_PACKAGES, describe_builtin_call
 from vicinal._explore.scheduling.call_sites import is_called_through, locate_agent_code, read_argument
-from vicinal._explore.scheduling.call_watch import WATCH
+from vicinal._explore.scheduling.call_watch import WATCH, call_unwatched
 from vicinal._explore.scheduling.running_thread import RAN_PROGRAM
 from vicinal._explore.setup import notice_once
 
@@ -67,16 +67,9 @@ class SpotCheck:
         previous = WATCH.watcher
         try:
             WATCH.watcher = self
-            loop.run_ready(
-                None if after_each is None else functools.partial(self._call_unwatched, after_each)
-            )
+            loop.run_ready(None if after_each is None else functools.partial(call_unwatched, after_each))
         finally:
             WATCH.watcher = previous
-
-    def _call_unwatched(self, check_conditions: Callable[[], None]) -> None:
-        WATCH.watcher = None
-        check_conditions()
-        WATCH.watcher = self
 
     def examine_python_call(self, frame: FrameType) -> None:
         """Do nothing, since only the audit looks at functions that are written in Python."""
