@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal._explore.errors import is_verdict
+from vicinal._explore.interception.polling_loop import PollingLoop
 from vicinal._explore.interception.selector_internals import LoopWithoutSelector
 from vicinal._explore.interception.socket_table import SocketTable
 from vicinal._explore.scheduling.call_sites import locate_agent_code
-from vicinal._explore.scheduling.loop import CallbackHandle, OutsideKind, OutsideSimulation, VirtualLoop
+from vicinal._explore.scheduling.loop import CallbackHandle, OutsideKind, OutsideSimulation
 from vicinal._explore.scheduling.running_thread import RUNNING
-from vicinal._explore.scheduling.spins import name_callback
 from vicinal._explore.setup import notice_once
 from vicinal.node._async.asyncio_internals import get_running_loop_or_none
 
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from vicinal._explore.incarnation import Surroundings
     from vicinal._explore.interception.addresses import Address
     from vicinal._explore.interception.sockets import SimulatedSocket
-    from vicinal._explore.programs.program import Program
     from vicinal.node._async.port import Port
 
     _ExceptionHandler = Callable[[object, dict[str, object]], object]
@@ -42,38 +41,26 @@ _UNCHANGED_METHODS = (
 _HANG_UPS = (ConnectionError, asyncio.IncompleteReadError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 
-class SocketLoop(VirtualLoop, LoopWithoutSelector):
+class SocketLoop(PollingLoop, LoopWithoutSelector):
     """The loop of an incarnation under ``intercept``.
 
     Attributes:
         is_in_executor: whether a function of ``run_in_executor`` is running.
         refused_connects: the number of blocking calls of ``connect`` that have been refused at once.
         answers_polls: whether ``select`` and ``poll`` know the simulated sockets.
-        program: the latest that ``run_program`` has started in this agent.
     """
 
     def __init__(self, world: Surroundings, port: Port, on_timer: Callable[[], None], rate: float) -> None:
-        VirtualLoop.__init__(self, world.clock, on_timer, rate)
+        PollingLoop.__init__(self, world.clock, on_timer, rate)
         LoopWithoutSelector.__init__(self)
         self.sockets = SocketTable(world, port, self)
         self.is_in_executor = False
         self.refused_connects = 0
         self.answers_polls = world.setup.intercept == "full"
-        self.program: Program | None = None
         self._world = world
-        self._watchers: dict[tuple[int, bool], CallbackHandle] = {}  # by descriptor, and whether for writing
-        self._polled: set[tuple[int, bool]] = set()
-        self._idle_writers: list[int] = []  # their descriptors; see `_call_writer`
         self._handler: _ExceptionHandler | None = None
 
     # Called by the simulation
-
-    def run_ready(self, after_each: Callable[[], None] | None = None) -> None:
-        before = self.callbacks_run
-        while self._idle_writers and self.ready:
-            self.poll_soon(self._idle_writers.pop())
-        super().run_ready(after_each)
-        self.sockets.collector.count_callbacks(self.callbacks_run - before)
 
     def close(self) -> None:
         super().close()
@@ -102,21 +89,6 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
             return None  # `select` raises its own error
         is_real = type(file) in (socket.socket, ssl.SSLSocket)  # the audit would refuse its `fileno`
         return None if is_real else self.sockets.open.get(_to_descriptor(file))
-
-    def describe_callback(self, handle: CallbackHandle) -> str | None:
-        if handle.callback == self._poll_in_next_turn:
-            return None
-        if handle.callback != self._poll:
-            return super().describe_callback(handle)
-        key: Any = handle.args
-        if key not in self._watchers:
-            return None
-        _, writing = key
-        state, remedy = ("writing", "remove_writer") if writing else ("reading", "remove_reader")
-        return (
-            f"{name_callback(self._watchers[key].callback)}, because its socket stays ready for {state}. "
-            f"A real loop would go on, but keep a core busy; call loop.{remedy} while there is nothing to do"
-        )
 
     def interrupt(self, error: BaseException) -> NoReturn:
         if self.sockets.port.closed and isinstance(error, OutsideSimulation):
@@ -159,62 +131,6 @@ class SocketLoop(VirtualLoop, LoopWithoutSelector):
         """Drop the callbacks of a socket that is closing."""
         self.unwatch(descriptor, writing=False)
         self.unwatch(descriptor, writing=True)
-
-    def poll_soon(self, descriptor: int) -> None:
-        """Run the callbacks of a socket if it is ready. As with a selector, earlier callbacks go first."""
-        if self.program is not None:
-            self.program.poll_soon(descriptor)
-        for writing in (False, True):
-            if (descriptor, writing) not in self._polled and self._is_due(descriptor, writing):
-                self._polled.add((descriptor, writing))
-                self.call_soon(self._poll_in_next_turn, descriptor, writing)
-
-    def _poll_in_next_turn(self, descriptor: int, writing: bool) -> None:
-        self.call_soon(self._poll, descriptor, writing)
-
-    def _order_as_after_slow_callback(self) -> None:
-        """Serve the sockets that have become ready in this very turn, after the unfinished work."""
-        for handle in list(self.ready):
-            if handle.callback == self._poll_in_next_turn:
-                self.call_soon(self._poll, *handle.args)
-                handle.cancel()
-        super()._order_as_after_slow_callback()
-
-    def _is_due(self, descriptor: int, writing: bool) -> bool:
-        if (descriptor, writing) not in self._watchers:
-            return False
-        sock = self.sockets.open.get(descriptor)
-        return sock is not None and sock.is_ready(writing=writing)
-
-    def _poll(self, descriptor: int, writing: bool) -> None:
-        self._polled.remove((descriptor, writing))
-        if self._is_due(descriptor, writing):
-            handle = self._watchers[descriptor, writing]
-            assert handle.callback is not None
-            if writing and self.sockets.open[descriptor].has_connected_by_blocking:
-                self._call_writer(descriptor, handle)
-                return
-            handle.context.run(handle.callback)
-            self.poll_soon(descriptor)
-
-    def _call_writer(self, descriptor: int, handle: CallbackHandle) -> None:
-        """Call a writer. If it writes nothing in an idle loop, let it rest until the agent's next step.
-
-        Clients that connect in an executor can leave such a writer behind. A real loop calls it in every turn
-        while time passes, which here would stop the clock. On other sockets that is reported as a spin.
-        """
-        assert handle.callback is not None
-        sock = self.sockets.open[descriptor]
-        writes_before = sock.writes
-        handle.context.run(handle.callback)
-        is_idle = sock.writes == writes_before and self._watchers.get((descriptor, True)) is handle
-        if is_idle and all(map(self._is_poll_for_writing, self.ready)):
-            self._idle_writers.append(descriptor)
-        else:
-            self.poll_soon(descriptor)
-
-    def _is_poll_for_writing(self, handle: CallbackHandle) -> bool:
-        return handle.callback in (self._poll, self._poll_in_next_turn) and bool(handle.args[1])
 
     # Connections and endpoints
 
