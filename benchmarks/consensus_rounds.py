@@ -90,19 +90,19 @@ def network(name: str) -> Hears:
     return {ids[i]: [ids[j] for j in sorted(graph[i])] for i in sorted(graph)}
 
 
-def inputs(hears: Hears, seed: int) -> dict[str, float]:
+def inputs(in_neighbours: Hears, seed: int) -> dict[str, float]:
     """Sample each agent's input uniformly from [0, 1]."""
-    drawn = np.random.default_rng(seed).uniform(0.0, 1.0, len(hears)).tolist()
-    return dict(zip(sorted(hears), drawn, strict=True))
+    drawn = np.random.default_rng(seed).uniform(0.0, 1.0, len(in_neighbours)).tolist()
+    return dict(zip(sorted(in_neighbours), drawn, strict=True))
 
 
-def second_eigenvalue(hears: Hears) -> float:
+def second_eigenvalue(in_neighbours: Hears) -> float:
     """Return the second largest absolute eigenvalue of the Metropolis weights."""
-    index = {agent: k for k, agent in enumerate(sorted(hears))}
+    index = {agent: k for k, agent in enumerate(sorted(in_neighbours))}
     weights = np.zeros((len(index), len(index)))
-    for i, neighbours in hears.items():
+    for i, neighbours in in_neighbours.items():
         for j in neighbours:
-            weights[index[i], index[j]] = 1.0 / (1 + max(len(neighbours), len(hears[j])))
+            weights[index[i], index[j]] = 1.0 / (1 + max(len(neighbours), len(in_neighbours[j])))
     weights += np.diag(1.0 - weights.sum(axis=1))
     return float(np.sort(np.abs(np.linalg.eigvalsh(weights)))[-2])
 
@@ -116,7 +116,7 @@ def own_estimate(x: float, say: Say) -> float:
     return x - math.fsum(flow for _, flow, _, _ in say.snapshot[3])
 
 
-def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, seed: int) -> int:
+def rounds_of(primitive: str, in_neighbours: Hears, x: dict[str, float], loss: float, seed: int) -> int:
     """Run a consensus algorithm, and count the rounds until all agents converge. The initial round in which
     Metropolis agents exchange their degrees is not counted.
     """
@@ -124,7 +124,7 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
     name, *guess = primitive.split()
     rho = None
     if name == "chebyshev":
-        gap = 1.0 - second_eigenvalue(hears)
+        gap = 1.0 - second_eigenvalue(in_neighbours)
         rho = 1.0 - gap * {"": 1.0, "gap/2": 0.5, "gap/10": 0.1, "gap*2": 2.0}["".join(guess)]
 
     def make(i: str) -> Protocol:
@@ -132,11 +132,11 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
             case "minimum":
                 return minimum((x[i],), LIMIT)
             case "ratio":
-                return ratio(x[i], hears[i])
+                return ratio(x[i], in_neighbours[i])
             case "flow":
-                return flow_updating(x[i], hears[i])
+                return flow_updating(x[i], in_neighbours[i])
             case "metropolis" | "chebyshev":
-                return metropolis(x[i], hears[i], rho)
+                return metropolis(x[i], in_neighbours[i], rho)
         raise ValueError(f"unknown primitive {primitive!r}")
 
     def done(i: str) -> bool:
@@ -146,12 +146,12 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
         return abs((own_estimate(x[i], say) if name == "flow" else say.report) - mean) <= TOLERANCE
 
     extra = int(name in ("metropolis", "chebyshev"))
-    net = Lossy({i: make(i) for i in hears}, hears, loss, seed)
-    behind = set(hears)
+    net = Lossy({i: make(i) for i in in_neighbours}, in_neighbours, loss, seed)
+    behind = set(in_neighbours)
     while True:
         net.step()
         # To save time, check only the agents that had not yet converged. When none remain, check all again.
-        behind = {i for i in behind if not done(i)} or {i for i in hears if not done(i)}
+        behind = {i for i in behind if not done(i)} or {i for i in in_neighbours if not done(i)}
         if not behind:
             return net.ticks - extra
         if net.ticks >= LIMIT:
@@ -159,12 +159,12 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
 
 
 def rounds_by_numpy(
-    primitive: str, hears: Hears, x: dict[str, float], loss: float, draws: int, draw: vectorised.Draw
+    primitive: str, in_neighbours: Hears, x: dict[str, float], loss: float, draws: int, draw: vectorised.Draw
 ) -> list[int]:
     """Return the rounds to convergence for each of ``draws`` random patterns of message loss. This uses the
     NumPy versions of the algorithms, which exist only for "minimum", "ratio" and "flow".
     """
-    wiring, mean = vectorised.Wiring(hears), math.fsum(x.values()) / len(x)
+    wiring, mean = vectorised.Wiring(in_neighbours), math.fsum(x.values()) / len(x)
     values = np.array([x[i] for i in wiring.agents])
     if primitive == "minimum":
         found = vectorised.minimum(wiring, values, loss, draws, draw, LIMIT)
@@ -180,11 +180,13 @@ def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float
 
     The median is sampled ``draws`` times. Return the samples' mean and the two ends of their 95 % interval.
     """
-    hears, by_seed = network(graph), []
+    in_neighbours, by_seed = network(graph), []
     for seed in range(SEEDS[graph]):
         rng = np.random.default_rng([seed, 1])  # a separate stream from the one that draws the inputs
         draw = lambda count, rng=rng: rng.random((draws, count))  # noqa: E731
-        by_seed.append(rounds_by_numpy(primitive, hears, inputs(hears, seed), loss, draws, draw))
+        by_seed.append(
+            rounds_by_numpy(primitive, in_neighbours, inputs(in_neighbours, seed), loss, draws, draw)
+        )
     medians = np.median(by_seed, axis=0)
     low, high = np.quantile(medians, [0.025, 0.975])
     return float(medians.mean()), float(low), float(high)

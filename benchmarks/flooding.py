@@ -64,7 +64,7 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
     messages from the account of its neighbour a00.
     """
     loaded = load_scenario(SCENARIO, PLAIN)
-    parts = {i: replace(p, contract={"rounds": rounds}) for i, p in loaded.parts("flood").items()}
+    configs = {i: replace(p, rules={"rounds": rounds}) for i, p in loaded.parts("flood").items()}
     made: dict[str, Any] = {}
     memory: list[float] = []
     sent = [0]
@@ -99,7 +99,7 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
             settings = broker_run.LaunchSettings(
                 None, None, Path(directory), watch, print, protocol="benchmarks.exchange:exchange"
             )
-            reports, seconds, launched = await broker_run.run_processes(loaded, parts, "flood", settings)
+            reports, seconds, launched = await broker_run.run_processes(loaded, configs, "flood", settings)
     finally:
         broker_run.HostProcesses, broker_run.EmbeddedBroker = real  # type: ignore[misc]
         for task in flooding:

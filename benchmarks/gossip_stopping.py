@@ -46,8 +46,8 @@ def run_trial(seed: int) -> Trial:
         "reorder": rng.choice((0.0, 0.3)),
         "delay": [0.0, rng.choice((0.05, 0.3, 0.6))],
     }
-    parts = parts_of(edges, rules=rules, private=private, synchrony="free")
-    results = Network(parts, run_asynchronous_consensus, seed, faults, durable=False).run().values()
+    configs = parts_of(edges, rules=rules, private=private, synchrony="free")
+    results = Network(configs, run_asynchronous_consensus, seed, faults, durable=False).run().values()
     mean = sum(Fraction(weights[i]) * Fraction(values[i]) for i in values) / sum(
         map(Fraction, weights.values())
     )

@@ -214,7 +214,7 @@ def run_sparse_loop(agents: int) -> tuple[int, bool]:
     loaded = load_scenario(*JOBS[SPARSE_LOOP].arguments(agents).values())
     links = nx.to_scipy_sparse_array(loaded.graph, dtype=float) + sparse.eye_array(agents)
     shares = sparse.csr_array(links / links.sum(axis=0))
-    inputs = np.array([loaded.utilities[i]["value"][0] for i in loaded.agents])
+    inputs = np.array([loaded.private[i]["value"][0] for i in loaded.agents])
     numerators, denominators, rounds, tolerance = inputs, np.ones(agents), 0, 1e-9
     while np.ptp(estimates := numerators / denominators) > tolerance:
         numerators, denominators, rounds = shares @ numerators, shares @ denominators, rounds + 1

@@ -23,7 +23,7 @@ class Lossy:
 
     Args:
         protocols: each agent's unstarted generator.
-        hears: each agent's in-neighbours.
+        in_neighbours: each agent's in-neighbours.
         loss: the probability of losing a message, independent per directed link and tick.
         seed: the seed of all random choices.
         delay: the largest delay in ticks. With 0, messages arrive in the tick in which they are sent.
@@ -40,14 +40,14 @@ class Lossy:
     def __init__(
         self,
         protocols: Mapping[str, Protocol],
-        hears: Mapping[str, Sequence[str]],
+        in_neighbours: Mapping[str, Sequence[str]],
         loss: float = 0.0,
         seed: int = 0,
         delay: int = 0,
         twice: float = 0.0,
     ) -> None:
         self.protocols = {i: protocols[i] for i in sorted(protocols)}
-        self.hears = {i: sorted(hears[i]) for i in self.protocols}
+        self.in_neighbours = {i: sorted(in_neighbours[i]) for i in self.protocols}
         self.loss, self.delay, self.twice = loss, delay, twice
         self.says: dict[str, Say] = {i: next(protocol) for i, protocol in self.protocols.items()}
         self.results: dict[str, Any] = {}
@@ -66,7 +66,7 @@ class Lossy:
         """Advance by one tick: send, deliver, and pass each running agent its latest messages."""
         chance, arriving = self._random.random, self._late.popleft()
         self._late.append([])
-        for i, neighbours in self.hears.items():
+        for i, neighbours in self.in_neighbours.items():
             for j in neighbours:
                 if j in self.down or (self.loss and chance() < self.loss):
                     continue
@@ -76,7 +76,7 @@ class Lossy:
                 if self.twice and chance() < self.twice:
                     self._late[late + self._random.randint(0, self.delay + 1)].append(mail)
         for j, i, stamp, say in arriving:
-            if i in self.down or j not in self.hears[i]:
+            if i in self.down or j not in self.in_neighbours[i]:
                 continue
             inbox, accepts = self._newest[i], self.says[i].accepts
             if j not in inbox or stamp > inbox[j][0]:
@@ -91,11 +91,11 @@ class Lossy:
             inbox, gone = self._newest[i], tuple(self._gone[i])
             self._gone[i] = []
             heard = Heard(
-                {j: inbox[j][1].body for j in self.hears[i] if j in inbox},
+                {j: inbox[j][1].body for j in self.in_neighbours[i] if j in inbox},
                 {
-                    j: told
-                    for j in self.hears[i]
-                    if j in inbox and (told := inbox[j][1].to.get(i)) is not None
+                    j: direct
+                    for j in self.in_neighbours[i]
+                    if j in inbox and (direct := inbox[j][1].to.get(i)) is not None
                 },
                 gone,
             )
@@ -122,9 +122,9 @@ class Lossy:
         """Remove an agent permanently and notify its neighbours."""
         self.crash(agent)
         del self.protocols[agent], self.says[agent]
-        for i in self.hears:
-            if agent in self.hears[i]:
-                self.hears[i].remove(agent)
+        for i in self.in_neighbours:
+            if agent in self.in_neighbours[i]:
+                self.in_neighbours[i].remove(agent)
                 self._newest[i].pop(agent, None)
                 self._gone[i].append(agent)
-        del self.hears[agent]
+        del self.in_neighbours[agent]

@@ -26,7 +26,7 @@ class Wiring:
     """An undirected graph as arrays.
 
     Args:
-        hears: each agent's neighbours.
+        in_neighbours: each agent's neighbours.
 
     Attributes:
         agents: the sorted ids.
@@ -36,10 +36,10 @@ class Wiring:
         back: the neighbour's slot for the same link; shape (n, slots).
     """
 
-    def __init__(self, hears: Mapping[str, Sequence[str]]) -> None:
-        self.agents = sorted(hears)
+    def __init__(self, in_neighbours: Mapping[str, Sequence[str]]) -> None:
+        self.agents = sorted(in_neighbours)
         index = {agent: i for i, agent in enumerate(self.agents)}
-        lists = [sorted(index[j] for j in hears[agent]) for agent in self.agents]
+        lists = [sorted(index[j] for j in in_neighbours[agent]) for agent in self.agents]
         slots = max(map(len, lists))
         self.degree = np.array([len(row) for row in lists])
         self.other = np.array([row + [0] * (slots - len(row)) for row in lists])

@@ -29,9 +29,9 @@ def main() -> None:
     """
     for mode in ("tuned", "eta"):
         loaded = load_scenario("binary-tree-31", [f"mechanism.parameters={mode}"])
-        parts = loaded.parts("run")
-        hears = {agent: part.hears for agent, part in parts.items()}
-        (neighbour,) = hears[SPY]
+        configs = loaded.parts("run")
+        in_neighbours = {agent: config.in_neighbours for agent, config in configs.items()}
+        (neighbour,) = in_neighbours[SPY]
         inbox = []
 
         def keep(
@@ -40,10 +40,12 @@ def main() -> None:
             if "play" in says[neighbour].kind:
                 inbox.append(says[neighbour].body[0])
 
-        known = lockstep.run({i: allocate(part) for i, part in parts.items()}, hears, keep).results[SPY]
+        known = lockstep.run(
+            {i: allocate(config) for i, config in configs.items()}, in_neighbours, keep
+        ).results[SPY]
         n, (c,), price = known.agents, loaded.spec.environment.capacities, known.price[0]
         distance = nx.single_source_shortest_path_length(
-            nx.DiGraph((i, j) for i in hears for j in hears[i]), SPY
+            nx.DiGraph((i, j) for i in in_neighbours for j in in_neighbours[i]), SPY
         )
         worst = 0.0
         for row, agent in enumerate(loaded.agents, start=1):
@@ -58,7 +60,7 @@ def main() -> None:
             at_price = (demands[-1] - known.parameters["delta"] * price / n) * n / (n - 1) + c / n
             theta = price / (2 * (at_price - at_zero))
             sigma = -2 * theta * at_zero
-            truth = loaded.utilities[agent]
+            truth = loaded.private[agent]
             worst = max(worst, abs(theta / truth["theta"][0] - 1), abs(sigma / truth["sigma"][0] - 1))
         sys.stdout.write(
             f"{mode}: theta and sigma of the other {n - 1} agents, relative error at most {worst:.1e}\n"

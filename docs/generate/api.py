@@ -21,7 +21,7 @@ _PAGES = {
         "See [From Python](../guides/python.md) for examples.",
         """
         run runner.api.Options Result compose sweep plot plot_sweep open_run *
-        runner.judge.facts.RunStatistics runner.errors node.secret_values.SecretValues
+        runner.judge.facts.RunStatistics errors.Interrupted node.secret_values.SecretValues
         """,
     ),
     "topologies": (
@@ -102,7 +102,7 @@ _INTERNAL = {
     "node.consensus.trimmed": "drop_extreme_values verify_minimum_degree",
     "node.consensus.windows": "is_range_message widen",
     "node.protocol.lockstep": "Heard Say",
-    "topologies.LoadedScenario": "explicit_sections own",
+    "topologies.LoadedScenario": "explicit_sections",
 }
 
 

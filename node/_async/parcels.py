@@ -41,8 +41,8 @@ class SentParcel:
     def to_bytes(self, *, is_checked: bool = True) -> bytes:
         """Return the message as it travels. The first call may raise as ``codec.encode`` does."""
         if not self._payload:
-            body, told, _ = self.content
-            self._payload = codec.encode(self._prefix, 0, self._number, self._kind, body, told, is_checked)
+            body, direct, _ = self.content
+            self._payload = codec.encode(self._prefix, 0, self._number, self._kind, body, direct, is_checked)
         return self._payload
 
 
@@ -62,8 +62,8 @@ class ArrivedParcel:
     @property
     def content(self) -> Content:
         """A new copy, which needs decoding only if it has tags."""
-        body, told = codec.decode_checked_content(self._payload)
-        return body, told, type(body) in (tuple, dict) and self._payload.find(_START_OF_TAGS) >= 0
+        body, direct = codec.decode_checked_content(self._payload)
+        return body, direct, type(body) in (tuple, dict) and self._payload.find(_START_OF_TAGS) >= 0
 
     def to_bytes(self) -> bytes:
         """Return the message as it travels."""

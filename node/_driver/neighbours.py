@@ -33,7 +33,7 @@ class NeighbourStates:
     """The known state of an agent's neighbours. This class sends nothing; ``MembershipHandler`` acts on it.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         now: the current time in seconds. Later calls must use the same clock.
         pace: the factor on all timeouts; see
             ``vicinal.node._driver.retransmission_timer.timeout_stretch_factor``.
@@ -45,7 +45,7 @@ class NeighbourStates:
         done: the neighbours that have finished this epoch.
         liveness: the failure detector.
         absent: excluded neighbour -> the reason, as text.
-        peers, hears: the active neighbours, and the active in-neighbours; ascending.
+        peers, in_neighbours: the active neighbours, and the active in-neighbours; ascending.
     """
 
     __slots__ = (
@@ -61,24 +61,24 @@ class NeighbourStates:
         "epochs",
         "everybody",
         "greeted",
-        "hears",
+        "in_neighbours",
         "liveness",
         "lives",
         "peers",
     )
 
     def __init__(
-        self, part: AgentConfig, now: float, pace: float = 1.0, absent: Iterable[AgentId] = ()
+        self, config: AgentConfig, now: float, pace: float = 1.0, absent: Iterable[AgentId] = ()
     ) -> None:
-        self._config = part
-        self._me = part.agent
+        self._config = config
+        self._me = config.agent
         self._timeout_factor = pace
-        self.everybody: tuple[AgentId, ...] = tuple(sorted({*part.hears, *part.heard_by}))
+        self.everybody: tuple[AgentId, ...] = tuple(sorted({*config.in_neighbours, *config.out_neighbours}))
         self.lives = dict.fromkeys(self.everybody, 0)
         self.epochs = dict.fromkeys(self.everybody, 0)
         self.greeted: set[AgentId] = set()
         self.done: set[AgentId] = set()
-        self.liveness = FailureDetector(self.everybody, now, pace, part.grace)
+        self.liveness = FailureDetector(self.everybody, now, pace, config.grace)
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._announced_at = math.inf  # the time of this agent's first announcement
         # These neighbours have left permanently.
@@ -92,7 +92,7 @@ class NeighbourStates:
     def _update_active_lists(self) -> None:
         absent = self.absent
         self.peers = tuple(j for j in self.everybody if j not in absent) if absent else self.everybody
-        self.hears = tuple(j for j in sorted(self._config.hears) if j not in absent)
+        self.in_neighbours = tuple(j for j in sorted(self._config.in_neighbours) if j not in absent)
 
     @property
     def current_config(self) -> AgentConfig:
@@ -103,8 +103,8 @@ class NeighbourStates:
             return self._config
         return replace(
             self._config,
-            hears=self.hears,
-            heard_by=tuple(j for j in self._config.heard_by if j not in self.absent),
+            in_neighbours=self.in_neighbours,
+            out_neighbours=tuple(j for j in self._config.out_neighbours if j not in self.absent),
             absent=tuple(sorted(self.absent)),
         )
 

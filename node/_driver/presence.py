@@ -157,8 +157,8 @@ class StatusPublisher:
     def _encode_status(self, state: str, *, beat: bool = False) -> AgentStatus:
         agent, neighbours = self._agent, self._agent.neighbours
         without = neighbours.temporarily_excluded() if neighbours.absent else ()
-        hears = neighbours.excluded_but_sending(agent.clock()) if without else ()
+        in_neighbours = neighbours.excluded_but_sending(agent.clock()) if without else ()
         return AgentStatus(
-            *(state, agent.incarnation, agent.epoch, self._digest, self._nonce, without, hears, beat),
+            *(state, agent.incarnation, agent.epoch, self._digest, self._nonce, without, in_neighbours, beat),
             words=agent.protocol_instance.rounds_sent,
         )

@@ -163,7 +163,7 @@ class TickSynchroniser(Synchroniser):
             agent.retransmit([(topic, payload) for payload in payloads])
 
     def _is_valid_message(self, message: Message) -> bool:
-        is_in_neighbour = message.src in self.agent.hears
+        is_in_neighbour = message.src in self.agent.in_neighbours
         return self.agent.protocol_instance.accepts(message, heard=is_in_neighbour)
 
     def advance(self) -> None:

@@ -44,6 +44,7 @@ from vicinal.node._process.replay_publisher import ReplayPublisher
 from vicinal.node._process.wait_notices import WaitNotices
 from vicinal.node.protocol._exceptions.user_text import USER_TEXTS, list_user_texts
 from vicinal.node.protocol._exceptions.user_traceback import advise_on_breakpoint, format_user_traceback
+from vicinal.node.protocol.agent_config import STORED_KEYS
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -341,7 +342,7 @@ class StandaloneHost:
         if (telemetry := hosted.telemetry.get(agent)) is not None:
             for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
-        rules = self._start["agents"][0]["part"]["contract"]
+        rules = self._start["agents"][0]["part"][STORED_KEYS["rules"]]
         self._results[agent] = report_format.encode_final_report(
             message | self._extend_report(is_final=True), rules
         )

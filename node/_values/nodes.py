@@ -51,12 +51,13 @@ class Nodes:
 
     def show_config(self, config: AgentConfig, **changes: Any) -> AgentConfig:
         """Return a configuration with nodes in place of ids. A world has no node, and keeps its id."""
-        senders = self.select(config.hears)
+        senders = self.select(config.in_neighbours)
+        is_undirected = config.out_neighbours == config.in_neighbours
         return copy_config(
             config,
             agent=self.by_id.get(config.agent, config.agent),
-            hears=senders,
-            heard_by=senders if config.heard_by == config.hears else self.select(config.heard_by),
+            in_neighbours=senders,
+            out_neighbours=senders if is_undirected else self.select(config.out_neighbours),
             absent=self.select(config.absent),
             _used={},
             **changes,
@@ -74,8 +75,8 @@ def tell_nodes(
     pairs = [[agent, key_to_json(node)] for agent, node in nodes.items()]
     told = {}
     for agent, config in configs.items():
-        receivers = () if config.heard_by == config.hears else config.heard_by
-        known = {places[j] for j in (agent, *config.hears, *receivers) if j in places}
+        receivers = () if config.out_neighbours == config.in_neighbours else config.out_neighbours
+        known = {places[j] for j in (agent, *config.in_neighbours, *receivers) if j in places}
         own = _select_attributes(config, attributes["nodes"], attributes["edges"]) if attributes else None
         told[agent] = copy_config(config, _nodes=[pairs[place] for place in sorted(known)], _own_graph=own)
     return told
@@ -87,6 +88,6 @@ def _select_attributes(
     i = config.agent
     return {
         "node": nodes.get(i, {}),
-        "in": {j: edges[j][i] for j in (i, *config.hears) if i in edges.get(j, ())},
+        "in": {j: edges[j][i] for j in (i, *config.in_neighbours) if i in edges.get(j, ())},
         "out": edges.get(i, {}),
     }

@@ -205,10 +205,10 @@ class StallMonitor:
                 say.body, say.accepts = (say.body, maxima), pair_validator(say.accepts, TRACE_SUMMARY_SHAPE)
             heard = yield say
             if maxima:
-                for _, neighbour_maxima in heard.said.values():
+                for _, neighbour_maxima in heard.messages.values():
                     maxima = tuple(map(max, maxima, neighbour_maxima))
                 heard = Heard(
-                    {j: body[0] for j, body in heard.said.items()}, {}, heard.gone, report=heard.report
+                    {j: body[0] for j, body in heard.messages.items()}, {}, heard.gone, report=heard.report
                 )
             say = stopping.send(heard)
             if maxima and progress.is_decision_round and say.report is None:

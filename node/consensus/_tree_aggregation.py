@@ -100,7 +100,7 @@ def aggregate_over_tree(
             to={tree.parent: value} if round_ == send_up and tree.parent is not None else {},
             kind=AGGREGATION_KIND,
             accepts=member.accepts_reply if round_ == send_down - 1 else member.accepts_any,
-            accepts_told=member.accepts_sums,
+            accepts_direct=member.accepts_sums,
             record=measurements,
             snapshot=None if member.masks else (round_, value),
             steady=0 if measurements else idle_rounds,

@@ -41,7 +41,7 @@ def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, He
             snapshot=(count, stop, round_),
             survives=True,
         )
-        for counted, announced in heard.said.values():
+        for counted, announced in heard.messages.values():
             count = counted if counted < count else count
             stop = announced if announced < stop else stop
         count = 1 + count if heard.report else 0
@@ -84,7 +84,7 @@ def tree_counters(
             report=stop if round_ > stop else None,
             snapshot=(count, stop, round_),
         )
-        bodies = heard.said
+        bodies = heard.messages
         count = 1 + min([count, *[bodies[j][0] for j in children]]) if heard.report else 0
         if parent is not None:
             stop = bodies[parent][1]

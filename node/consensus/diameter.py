@@ -40,7 +40,7 @@ def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
     known, fresh = {me}, (me,)
     for round_ in range(1, diameter + 2):
         heard = yield Say(fresh, kind="confirm-diameter", accepts=IDS)
-        fresh = tuple(sort_nodes({r for ids in heard.said.values() for r in ids} - known))
+        fresh = tuple(sort_nodes({r for ids in heard.messages.values() for r in ids} - known))
         known.update(fresh)
         if fresh and round_ > diameter:
             raise DiameterTooSmall(

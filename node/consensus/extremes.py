@@ -47,7 +47,7 @@ def _flood_extremes(
         heard = yield Say(best, kind=kind, accepts=accepts, steady=idle)
         remaining -= 1 + heard.skipped
         merged = best
-        for other in heard.said.values():
+        for other in heard.messages.values():
             merged = tuple(map(pick, merged, other))
         if merged != best:  # a simulator recognises an unchanged message by its identity
             best = merged

@@ -72,13 +72,13 @@ def set_flooding(
         )
         completed += 1
         received: set[Mark] = set()
-        for j, body in heard.said.items():
+        for j, body in heard.messages.items():
             if j not in heard.gone:
                 received.update(table.merge(j, *body))
         for j in heard.gone:
             table.forget_neighbour(j)
         acknowledgements = tuple(sort_nodes(received))
-        if heard.verdict is not None:
+        if heard.decision is not None:
             break
     return {i: table.entries[i][1] for i in sort_nodes(table.entries)}
 

@@ -90,12 +90,12 @@ def flow_updating(
         tick += 1
         _adopt_flows(links, heard)
         residual = max(
-            (abs(neighbour_estimate - average) for _, neighbour_estimate in heard.said.values()),
+            (abs(neighbour_estimate - average) for _, neighbour_estimate in heard.messages.values()),
             default=math.inf if links else 0.0,  # an agent that is left alone has its exact mean
         )
         converged = is_within(residual, tolerance, tick)
-        if heard.verdict is not None or tick == max_rounds:
-            return AverageResult(average, tick, heard.verdict is not None)
+        if heard.decision is not None or tick == max_rounds:
+            return AverageResult(average, tick, heard.decision is not None)
 
 
 def _level_estimates(x: float, links: _Links) -> tuple[float, bool]:
@@ -116,11 +116,11 @@ def _level_estimates(x: float, links: _Links) -> tuple[float, bool]:
 
 def _adopt_flows(links: _Links, heard: Heard) -> None:
     """Take over the flows and estimates in new messages, and forget the neighbours that are gone."""
-    for j, body in heard.said.items():
+    for j, body in heard.messages.items():
         sent_tick, neighbour_estimate = body
         flow, _, last_tick = links.get(j, (0.0, None, -1))
         if sent_tick != last_tick and j not in heard.gone:
-            received_flow = heard.told.get(j)
+            received_flow = heard.direct.get(j)
             links[j] = (
                 -received_flow if is_plausible_value(received_flow) else flow,
                 neighbour_estimate,

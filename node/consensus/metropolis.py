@@ -73,7 +73,7 @@ def metropolis(
             snapshot=(estimate, previous, omega, rounds, converged, residual, None),
         )
         _require_all_messages(heard)
-        weights = {j: 1.0 / (1 + max(degree, other)) for j, other in heard.said.items()}
+        weights = {j: 1.0 / (1 + max(degree, other)) for j, other in heard.messages.items()}
     self_weight, pairs = 1.0 - math.fsum(weights.values()), tuple(weights.items())
     while True:
         heard = yield Say(
@@ -85,10 +85,10 @@ def metropolis(
             snapshot=(estimate, previous, omega, rounds, converged, residual, pairs),
         )
         _require_all_messages(heard)
-        residual = max((abs(other - estimate) for other in heard.said.values()), default=0.0)
+        residual = max((abs(other - estimate) for other in heard.messages.values()), default=0.0)
         converged = is_within(residual, tolerance, rounds + 1)
         mixed = self_weight * estimate
-        for j, other in heard.said.items():
+        for j, other in heard.messages.items():
             mixed += weights[j] * other
         if squared is None:
             estimate = mixed
@@ -96,8 +96,8 @@ def metropolis(
             estimate, previous = omega * (mixed - previous) + previous, estimate
             omega = next_chebyshev_weight(omega, squared, rounds)
         rounds += 1
-        if heard.verdict is not None or rounds == max_rounds:
-            return AverageResult(estimate, rounds, heard.verdict is not None)
+        if heard.decision is not None or rounds == max_rounds:
+            return AverageResult(estimate, rounds, heard.decision is not None)
 
 
 def squared_eigenvalue_bound(rho: float | None) -> float | None:

@@ -116,8 +116,8 @@ def ratio(
             # previous value if the neighbours sent nothing new.
             residual = max((abs(share_ratio - current) for share_ratio in received_ratios), default=residual)
         report = _estimate_to_report(current) if tolerance is None else is_within(residual, tolerance, rounds)
-        if heard.verdict is not None or rounds == max_rounds:
-            return AverageResult(estimate, rounds, heard.verdict is not None)
+        if heard.decision is not None or rounds == max_rounds:
+            return AverageResult(estimate, rounds, heard.decision is not None)
 
 
 def _estimate_to_report(estimate: float | None) -> float:
@@ -166,8 +166,8 @@ class _Mass:
     def absorb_shares(self, heard: Heard) -> list[float]:
         """Add what the neighbours have newly offered, and return the ratio of each new share."""
         ratios = []
-        for j, body in heard.said.items():
-            offered = heard.told.get(j, body)
+        for j, body in heard.messages.items():
+            offered = heard.direct.get(j, body)
             if offered is None or not is_running_sums_message(offered, j) or j in heard.gone:
                 continue  # treat an empty or malformed direct message as lost
             if j not in self.links:

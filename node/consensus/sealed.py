@@ -256,7 +256,7 @@ def _flood_indefinitely(me: AgentId, record: Record, records: Records, kind: str
     for round_ in itertools.count():
         heard = yield Say(tuple(fresh), kind=kind, accepts=well_formed, report=len(digests))
         fresh = []
-        for j, received in heard.said.items():
+        for j, received in heard.messages.items():
             for entry in zip(*[iter(received)] * width, strict=True):
                 i = entry[0]
                 if (i == j) != (round_ == 0):

@@ -47,7 +47,7 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
         heard = yield Say((fresh, largest), kind="survey", accepts=_MESSAGE_SHAPE)
         new_hops: dict[AgentId, AgentId] = {}
         # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
-        for j, (ids, eccentricity) in heard.said.items():
+        for j, (ids, eccentricity) in heard.messages.items():
             if not echo and me in ids:
                 hop[me], echo = j, round_ - 1
             for r in ids:
@@ -55,9 +55,9 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
                     new_hops[r] = j
             largest = max(largest, eccentricity)
         if len(distance) + len(new_hops) > MAX_AGENTS:
-            top_sender = max(heard.said, key=lambda j: len(heard.said[j][0]))
+            top_sender = max(heard.messages, key=lambda j: len(heard.messages[j][0]))
             raise ValueError(
-                f"neighbour {top_sender} reports {len(heard.said[top_sender][0])} more agents in round "
+                f"neighbour {top_sender} reports {len(heard.messages[top_sender][0])} more agents in round "
                 f"{round_}: that would be more than {MAX_AGENTS} in all"
             )
         distance.update(dict.fromkeys(new_hops, round_))

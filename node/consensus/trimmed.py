@@ -42,7 +42,7 @@ def verify_minimum_degree(
     smallest = (len(neighbours), me)
     for _ in range(rounds):
         heard = yield Say(smallest, kind="trimmed-degrees", accepts=_DEGREE)
-        smallest = sort_nodes([smallest, *heard.said.values()])[0]
+        smallest = sort_nodes([smallest, *heard.messages.values()])[0]
     degree, weakest = smallest
     if liars > 0 and degree < 2 * liars + 1:
         raise NotRobust(
@@ -94,7 +94,7 @@ def trimmed(
             record=round_measurements(estimate, residual, facts if rounds == 0 else None),
             snapshot=(estimate, rounds, residual, converged),
         )
-        kept = drop_extreme_values(estimate, heard.said.values(), liars)
+        kept = drop_extreme_values(estimate, heard.messages.values(), liars)
         residual = max((abs(other - estimate) for other in kept), default=0.0)
         converged = tolerance is not None and residual <= tolerance
         # Rounding can move a mean outside the range of its terms. Clamp it, because the algorithm guarantees
@@ -104,8 +104,8 @@ def trimmed(
         mean = math.fsum(term / (1 + len(kept)) for term in (estimate, *kept))
         estimate = min(max(mean, lowest), highest)
         rounds += 1
-        if heard.verdict is not None or rounds == max_rounds:
-            return AverageResult(estimate, rounds, heard.verdict is not None)
+        if heard.decision is not None or rounds == max_rounds:
+            return AverageResult(estimate, rounds, heard.decision is not None)
 
 
 def drop_extreme_values(own: float, heard: Iterable[float], liars: int) -> list[float]:

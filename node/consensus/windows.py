@@ -55,7 +55,7 @@ def windows(
             snapshot=(rounds_left, pair, stop),
             survives=True,
         )
-        for other in heard.said.values():
+        for other in heard.messages.values():
             pair = (max(pair[0], other[0]), min(pair[1], other[1])) if pair and other else None
         rounds_left -= 1
         if rounds_left == 0:
@@ -87,7 +87,7 @@ def asynchronous_windows(
     while True:
         say.snapshot = (say.snapshot, previous)
         heard = yield say
-        say = rule.send(Heard(heard.said, report=widen(previous, heard.report)))
+        say = rule.send(Heard(heard.messages, report=widen(previous, heard.report)))
         previous = _as_range(heard.report)
 
 

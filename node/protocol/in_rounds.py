@@ -80,7 +80,7 @@ def in_rounds(
                 to=dict.fromkeys(peers.only_senders, round_),
                 kind=f"{_KIND_PREFIX}{say.kind})",
                 accepts=accepts,
-                accepts_told=_is_round_number,
+                accepts_direct=_is_round_number,
                 report=say.report,
                 record=say.record,
                 snapshot=None if say.snapshot is None else snapshot,
@@ -96,7 +96,9 @@ def in_rounds(
                 continue
             previous_body = say.body
             try:
-                say = generator.send(Heard(bodies, {}, gone_this_round, report=report, verdict=heard.verdict))
+                say = generator.send(
+                    Heard(bodies, {}, gone_this_round, report=report, decision=heard.decision)
+                )
             except StopIteration as stop:
                 return stop.value
             round_ += 1
@@ -138,10 +140,10 @@ class _Peers:
         """Return each in-neighbour's body of a round, or None until every neighbour has reached it."""
         # Validate the stored messages again. If a neighbour was one round ahead, its message for this round
         # arrived before this agent had the validator for it.
-        reached = {j: body for j, body in heard.said.items() if body[0] >= round_ and accepts(body, j)}
+        reached = {j: body for j, body in heard.messages.items() if body[0] >= round_ and accepts(body, j)}
         if any(j not in reached for j in self._senders):
             return None
-        if any(heard.told.get(j, -1) < round_ for j in self._only_listeners):
+        if any(heard.direct.get(j, -1) < round_ for j in self._only_listeners):
             return None
         return {j: reached[j][1 if reached[j][0] == round_ else 2] for j in self._senders}
 

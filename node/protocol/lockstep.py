@@ -50,7 +50,7 @@ class LockstepResult:
 
 def run(
     protocols: Mapping[AgentId, Protocol],
-    hears: Mapping[AgentId, Sequence[AgentId]],
+    in_neighbours: Mapping[AgentId, Sequence[AgentId]],
     observe: Callable[[int, Mapping[AgentId, Say]], None] | None = None,
     *,
     wire: codec.WireFormat = codec.STANDARD_FORMAT,
@@ -62,12 +62,12 @@ def run(
 
     Args:
         protocols: agent -> a generator that has not been started.
-        hears: agent -> its in-neighbours.
+        in_neighbours: agent -> its in-neighbours.
         observe: called with each round number (from 0) and the messages of that round.
         wire: the size and the types that messages may have.
     Raises:
         ProtocolMisaligned: if agents send different kinds in a round, or return in different rounds.
-        AgentError: if ``accepts`` or ``accepts_told`` rejects a message or raises.
+        AgentError: if ``accepts`` or ``accepts_direct`` rejects a message or raises.
         TypeError, ValueError: if a body cannot be encoded, or holds a number that is not finite.
         Exception: any error from a protocol, with a note that names the agent, round and kind.
     """
@@ -76,7 +76,7 @@ def run(
         if observe is not None:
             observe(round_, messages.says)
 
-    return run_block(step_protocols_in_turn(protocols, hears, validate=True, wire=wire), pass_on)
+    return run_block(step_protocols_in_turn(protocols, in_neighbours, validate=True, wire=wire), pass_on)
 
 
 def run_block(

@@ -87,7 +87,7 @@ class IncomingEdges(Segments):
     """The incoming edges of a group of agents. Each agent has one list of edges, sorted by the sender's id.
 
     Args:
-        hears: member -> its in-neighbours. All arrays use this order of members.
+        in_neighbours: member -> its in-neighbours. All arrays use this order of members.
     Attributes:
         members: member -> its index.
         outside: the senders that are not members. Their indices follow those of the members.
@@ -95,13 +95,13 @@ class IncomingEdges(Segments):
         speaker: the sender's index for each edge.
     """
 
-    def __init__(self, hears: Mapping[AgentId, Sequence[AgentId]]) -> None:
-        self.members = {i: k for k, i in enumerate(hears)}
-        self.pairs = [(i, j) for i, senders in hears.items() for j in sorted(senders)]
+    def __init__(self, in_neighbours: Mapping[AgentId, Sequence[AgentId]]) -> None:
+        self.members = {i: k for k, i in enumerate(in_neighbours)}
+        self.pairs = [(i, j) for i, senders in in_neighbours.items() for j in sorted(senders)]
         self.outside = tuple(dict.fromkeys(j for _, j in self.pairs if j not in self.members))
-        number = {j: k for k, j in enumerate((*hears, *self.outside))}
+        number = {j: k for k, j in enumerate((*in_neighbours, *self.outside))}
         self.speaker = np.array([number[j] for _, j in self.pairs], dtype=np.intp)
-        super().__init__(np.array([number[i] for i, _ in self.pairs], dtype=np.intp), len(hears))
+        super().__init__(np.array([number[i] for i, _ in self.pairs], dtype=np.intp), len(in_neighbours))
 
     def gather_sender_values(self, own: Vector, outside: Sequence[float]) -> Vector:
         """Return, for each edge, the value that its sender broadcast. ``own`` holds the values of the group's

@@ -18,12 +18,12 @@ from vicinal.broker.workload import Workload
 @dataclass(frozen=True)
 class Place:
     agent: str
-    hears: tuple[str, ...]
-    heard_by: tuple[str, ...]
+    in_neighbours: tuple[str, ...]
+    out_neighbours: tuple[str, ...]
 
 
 def test_agent_publishes_as_itself_and_subscribes_to_its_neighbours():
-    grant = access.agent_grant("r", "b", hears=["c", "a"], heard_by=["d", "a"])
+    grant = access.agent_grant("r", "b", in_neighbours=["c", "a"], out_neighbours=["d", "a"])
     assert set(grant.publish) == {
         *("r/b/say", "r/b/status", "r/b/telemetry"),
         *("r/b/to/a", "r/b/to/c", "r/b/to/d"),
@@ -41,7 +41,9 @@ def test_agent_publishes_as_itself_and_subscribes_to_its_neighbours():
 def test_host_has_exactly_the_permissions_of_its_agents():
     places = [Place("a", ("b",), ("b",)), Place("b", ("a", "c"), ("a", "c"))]
     host = access.host_grant("r", "h1", places)
-    agents = [access.agent_grant("r", place.agent, place.hears, place.heard_by) for place in places]
+    agents = [
+        access.agent_grant("r", place.agent, place.in_neighbours, place.out_neighbours) for place in places
+    ]
     assert set(host.publish) == {topic for agent in agents for topic in agent.publish}
     assert set(host.subscribe) == {topic for agent in agents for topic in agent.subscribe}
     # A duplicate topic filter would deliver each message twice.
@@ -49,7 +51,7 @@ def test_host_has_exactly_the_permissions_of_its_agents():
 
 
 def test_agents_publish_only_their_own_reports_and_only_without_a_runner():
-    grant = access.agent_grant("r", "b", hears=["a"], heard_by=["a"])
+    grant = access.agent_grant("r", "b", in_neighbours=["a"], out_neighbours=["a"])
     reporting = access.allow_reporting(grant, "r", ["b"])
     assert set(reporting.publish) - set(grant.publish) == {"r/b/report"}
     assert reporting.subscribe == grant.subscribe
@@ -63,7 +65,7 @@ def test_judge_reads_reports_and_statuses_and_cannot_publish():
 
 
 def test_mosquitto_acl_is_complete_and_lists_per_round_topics_first():
-    grant = access.agent_grant("r", "b", hears=["a", "c"], heard_by=["a"])
+    grant = access.agent_grant("r", "b", in_neighbours=["a", "c"], out_neighbours=["a"])
     user, *rights = access.mosquitto_acl([grant]).splitlines()
     assert user == "user agent-b"
     assert rights[:3] == ["topic write r/b/say", "topic read r/a/say", "topic read r/c/say"]
@@ -104,7 +106,7 @@ def test_empty_permissions_do_not_grant_everything():
 
 
 def test_with_one_way_edges_direct_messages_follow_the_broadcasts():
-    grant = access.agent_grant("r", "b", hears=["a"], heard_by=["c"], one_way=True)
+    grant = access.agent_grant("r", "b", in_neighbours=["a"], out_neighbours=["c"], one_way=True)
     assert [topic for topic in grant.publish + grant.subscribe if "/to/" in topic] == ["r/b/to/c", "r/a/to/b"]
 
 

@@ -103,7 +103,7 @@ def test_message_decodes_to_itself(run, src, incarnation, since, epoch, round_, 
     assert (message.run, message.src, message.incarnation, message.since) == (run, src, incarnation, since)
     assert (message.epoch, message.round, message.kind) == (epoch, round_, kind)
     assert is_bit_identical(message.body, body)
-    assert is_bit_identical(message.told, told)
+    assert is_bit_identical(message.direct, told)
     assert message.raw == payload
 
 

@@ -37,11 +37,11 @@ def test_agents_wait_longer_for_a_pod_than_for_a_container(loaded, tmp_path):
 
 def collect(loaded, starts, **added):
     """Let agent b state these starts of the run, and then report. Return the notices and what was dropped."""
-    parts, notices = loaded.parts(RUN), []
-    collector = ReportCollector(parts, lambda agent, progress: None, notices.append, lambda: None)
+    configs, notices = loaded.parts(RUN), []
+    collector = ReportCollector(configs, lambda agent, progress: None, notices.append, lambda: None)
     for began in starts:
         collector.receive(
-            topics.status(RUN, "b"), AgentStatus(UP, 0, 0, parts["b"].digest(), str(began)).pack()
+            topics.status(RUN, "b"), AgentStatus(UP, 0, 0, configs["b"].digest(), str(began)).pack()
         )
     for agent, more in (("a", {"incarnation": 1}), ("b", added)):
         collector.receive(topics.report(RUN, agent), report_format.encode_report("progress", PROGRESS | more))

@@ -181,7 +181,7 @@ def test_nobody_else_may_read_the_secrets(compose):
 def test_container_gets_only_its_own_agents_configuration(compose):
     project = compose()
     services, files = document_of(project)["services"], document_of(project)["secrets"]
-    utilities = {agent: load_scenario(TREE).utilities[agent] for agent in load_scenario(TREE).agents}
+    utilities = {agent: load_scenario(TREE).private[agent] for agent in load_scenario(TREE).agents}
     for agent, utility in utilities.items():
         mounts = services[f"agent-{agent}"]["secrets"]
         assert mounts == [{"source": f"agent-{agent}.json", "target": "part.json"}, "ca.pem"]

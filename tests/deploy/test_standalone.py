@@ -32,10 +32,10 @@ RUN = "r1"
 
 
 def start_of(place, agents, grants, **changed):
-    parts = STAR.parts(RUN)
+    configs = STAR.parts(RUN)
     users = {i: grants[i] for i in agents}
     message = build_start_message(
-        [parts[agent] for agent in agents],
+        [configs[agent] for agent in agents],
         place,
         client="builtin",
         protocol="vicinal.interface.registry:protocol_of",
@@ -52,7 +52,10 @@ def start_of(place, agents, grants, **changed):
 @pytest.fixture
 def grants():
     seats = STAR.parts(RUN).values()
-    made = {seat.agent: access.agent_grant(RUN, seat.agent, seat.hears, seat.heard_by) for seat in seats}
+    made = {
+        seat.agent: access.agent_grant(RUN, seat.agent, seat.in_neighbours, seat.out_neighbours)
+        for seat in seats
+    }
     return {agent: access.allow_reporting(grant, RUN, [agent]) for agent, grant in made.items()}
 
 
@@ -171,13 +174,14 @@ from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.node.protocol.agent_config import AgentConfig
 for told in json.load(sys.stdin):
-    parts = {i: AgentConfig.from_dict(one) for i, one in told.items()}
-    lockstep.run({i: protocol_of(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()})
+    configs = {i: AgentConfig.from_dict(one) for i, one in told.items()}
+    protocols = {i: protocol_of(config) for i, config in configs.items()}
+    lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()})
 print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.stdlib_module_names))
 """
     played = [load_scenario("apex-allocation-20", ["mechanism.rounds=2"]), load_scenario("fair-unique-6")]
     played.append(load_scenario("convex-street-3", ['mechanism.prices="admm"']))
-    told = json.dumps([{i: part.as_dict() for i, part in one.parts("x").items()} for one in played])
+    told = json.dumps([{i: config.as_dict() for i, config in one.parts("x").items()} for one in played])
     done = subprocess.run(
         [sys.executable, "-P", "-c", script], input=told, capture_output=True, text=True, check=True
     )

@@ -95,7 +95,7 @@ def test_invalid_events_are_refused(keys, text):
 
 
 def test_only_a_simulation_of_async_agents_takes_a_hold():
-    def protocol(part):
+    def protocol(config):
         yield
 
     refusal = r"faults\.event\[0\]\.kind.*only simulated async agents"

@@ -39,7 +39,7 @@ class Process:
         contract = {"function": f"{function.__module__}:{function.__name__}", "rules": rules or {}}
         contract |= {"duration": duration, "tick": 0.01, "seed": 0}
         configs = tell_nodes(parts_of([("a", "b")]), {"a": "a", "b": "b"}, {})
-        part = replace(configs[agent], contract=contract, utility={"value": {}})
+        part = replace(configs[agent], rules=contract, private={"value": {}})
         self.clock, self.errors, self.sent, self.status = RunClock(start, "launch"), [], [], None
         self.on_publish = on_publish or (lambda: None)
         self.agent = HostedAsyncAgent(part, start, self.clock, self.publish, self.errors.append, print)

@@ -56,8 +56,8 @@ def assert_replays(world):
 
 def test_steps_are_counted_by_kind_until_the_quiet_period():
     world = strike(until=3)
-    hears = StepKind(("ping",), (), (("stored", "heard", ""), ("set", "heard", "")))
-    assert world.seen == {StepKind((), (), ("start",)): 2, SENDS: 2, hears: 2}
+    in_neighbours = StepKind(("ping",), (), (("stored", "heard", ""), ("set", "heard", "")))
+    assert world.seen == {StepKind((), (), ("start",)): 2, SENDS: 2, in_neighbours: 2}
     assert world.steps == 2 + 3 + 3
 
 

@@ -102,7 +102,7 @@ def parts_of(
     ticks = tick if synchrony == "free" else None
     configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace, on_state_loss=on_state_loss)
     wire = _TYPED_FORMAT if typed_arrays else None
-    return {i: replace(config, utility=private_inputs[i], _wire_format=wire) for i, config in configs.items()}
+    return {i: replace(config, private=private_inputs[i], _wire_format=wire) for i, config in configs.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +168,7 @@ class Trace:
         """Record the start or end of a fault."""
         self.faults.append((now, what))
 
-    def assert_only_along(self, parts: Mapping[AgentId, AgentConfig]) -> None:
+    def assert_only_along(self, configs: Mapping[AgentId, AgentConfig]) -> None:
         """Assert that messages were delivered only between neighbours.
 
         Raises:
@@ -177,8 +177,8 @@ class Trace:
         if not self.deliveries:
             log_unchecked("no message was delivered")
         for delivery in self.deliveries:
-            config = parts[delivery.dst]
-            assert delivery.src in (*config.hears, *config.heard_by, delivery.dst), (
+            config = configs[delivery.dst]
+            assert delivery.src in (*config.in_neighbours, *config.out_neighbours, delivery.dst), (
                 f"{delivery} crossed a non-edge"
             )
 
@@ -203,28 +203,30 @@ class NetworkMembers:
     """The agents of a test network, and the validation of faults that name them.
 
     Args:
-        parts: the agents' configurations.
+        configs: the agents' configurations.
         ids: graph node -> agent id. By default the nodes are the ids.
     """
 
-    def __init__(self, parts: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None) -> None:
-        self.parts = dict(parts)
-        self.ids: dict[Hashable, AgentId] = {i: i for i in parts} if ids is None else dict(ids)
+    def __init__(
+        self, configs: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None
+    ) -> None:
+        self.configs = dict(configs)
+        self.ids: dict[Hashable, AgentId] = {i: i for i in configs} if ids is None else dict(ids)
 
     def _find_id(self, agent: Hashable) -> AgentId:
         """Return an agent's id, given either its node in the user's graph or the id itself."""
-        return find_agent_id(agent, self.ids, self.parts)
+        return find_agent_id(agent, self.ids, self.configs)
 
     def _find_link(self, first: Hashable, second: Hashable) -> tuple[AgentId, AgentId]:
         """Return the ids of two neighbours."""
         i, j = self._find_id(first), self._find_id(second)
-        if j not in (*self.parts[i].hears, *self.parts[i].heard_by):
+        if j not in (*self.configs[i].in_neighbours, *self.configs[i].out_neighbours):
             raise ValueError(f"cut: agents {first!r} and {second!r} are not neighbours")
         return i, j
 
     def _number_groups(self, groups: Iterable[Iterable[Hashable]]) -> dict[AgentId, int]:
         """Return the number of each listed agent's group in a partition."""
-        return number_groups(groups, self.ids, self.parts)
+        return number_groups(groups, self.ids, self.configs)
 
 
 class Network(NetworkMembers):
@@ -232,7 +234,7 @@ class Network(NetworkMembers):
     faults.
 
     Args:
-        parts: the agents' configurations, from ``parts_of``.
+        configs: the agents' configurations, from ``parts_of``.
         protocol: creates an agent's generator from its configuration and, optionally, a snapshot.
         seed: the seed for delays and faults.
         faults: a ``FaultsSection`` table or the equivalent dict. By default each message arrives once, after
@@ -243,14 +245,14 @@ class Network(NetworkMembers):
         snapshot_every: rounds between two snapshots.
         ids: graph node -> agent id. By default the nodes are the ids.
     Attributes:
-        ids: graph node -> agent id. Results are keyed by node; ``agents``, ``parts`` and ``trace`` use ids.
+        ids: graph node -> agent id. Results are keyed by node; ``agents``, ``configs`` and ``trace`` use ids.
         trace: the deliveries so far.
         world: the underlying simulation, for lower-level control.
     """
 
     def __init__(
         self,
-        parts: Mapping[AgentId, AgentConfig],
+        configs: Mapping[AgentId, AgentConfig],
         protocol: ProtocolOf,
         seed: int = 0,
         faults: FaultsSection | Mapping[str, Any] | None = None,
@@ -262,23 +264,23 @@ class Network(NetworkMembers):
         ids: Mapping[Hashable, AgentId] | None = None,
     ) -> None:
         refuse_async_agent(protocol)
-        super().__init__(parts, ids)
+        super().__init__(configs, ids)
         protocol = add_resume_parameter(protocol)
         self._nodes: dict[AgentId, Any] = {i: node for node, i in self.ids.items()}
         self.protocol = protocol
         self._code = GivenCode(GIVEN_CODE.get())  # each later step belongs to the call that made the network
         self.trace = Trace()
         table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
-        free = any(config.free for config in self.parts.values())
-        links = [(i, j) for i, config in self.parts.items() for j in config.hears]
-        events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
+        free = any(config.free for config in self.configs.values())
+        links = [(i, j) for i, config in self.configs.items() for j in config.in_neighbours]
+        events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.configs), links, seed)
         if fate is None:
             fate = uniform_delay() if table is None else build_timed_delivery_model(table, events, free=free)
         self._delivery_model = fate
         self._has_reported_gaps = False
         self._outages: list[LinkOutage] = []
         self.world = SimulatedWorld(
-            self.parts if table is None else apply_slowdowns(self.parts, table),
+            self.configs if table is None else apply_slowdowns(self.configs, table),
             protocol,
             seed,
             fate=self._delivery_delays,
@@ -343,7 +345,7 @@ class Network(NetworkMembers):
             return self._index_by_node({name: agent.result for name, agent in self.agents.items()})
 
     def _run_world(self, limit: float, until: Callable[[], bool] | None = None) -> None:
-        if len(self.world.lives) < len(self.parts):  # a test may define a class again to try an upgrade
+        if len(self.world.lives) < len(self.configs):  # a test may define a class again to try an upgrade
             prefer_successors(self._code)
         with self._code.use():
             self.world.run(limit, until)
@@ -403,8 +405,8 @@ class Network(NetworkMembers):
     ) -> Sequence[float]:
         if (
             self._outages
-            and src in self.parts
-            and dst in self.parts
+            and src in self.configs
+            and dst in self.configs
             and any(outage.blocks_link(src, dst) for outage in self._outages)
         ):
             return ()
@@ -423,9 +425,9 @@ class Network(NetworkMembers):
         rounds: dict[AgentId, int] = {}
         with self._code.use():
             # The wrapper keeps a mechanism's vectorised version from standing in for its protocol.
-            blocks = [block_of(island, partial(self.protocol)) for island in split_into_islands(self.parts)]
+            blocks = [block_of(island, partial(self.protocol)) for island in split_into_islands(self.configs)]
             ended = lockstep.run_block(
-                step_islands(blocks, self.parts, rounds), lambda round_, messages: None
+                step_islands(blocks, self.configs, rounds), lambda round_, messages: None
             )
         return dict(sorted(ended.results.items())), rounds
 

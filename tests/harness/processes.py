@@ -40,9 +40,9 @@ class ProcessNetwork(NetworkMembers):
     """
 
     def __init__(
-        self, parts: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None, directory: Path
+        self, configs: Mapping[AgentId, AgentConfig], ids: Mapping[Hashable, AgentId] | None, directory: Path
     ) -> None:
-        super().__init__(parts, ids)
+        super().__init__(configs, ids)
         self.progress: dict[Any, dict[str, Any]] = {}
         self._nodes = {i: node for node, i in self.ids.items()}
         self._directory = directory
@@ -59,7 +59,7 @@ class ProcessNetwork(NetworkMembers):
         """Await ``run``, and call ``during`` once every agent has reported. An error in either ends both."""
 
         async def script() -> None:
-            await self.run_until(lambda: len(self.progress) == len(self.parts), math.inf)
+            await self.run_until(lambda: len(self.progress) == len(self.configs), math.inf)
             await during(self)
 
         running, scripted = asyncio.create_task(run), asyncio.create_task(script())
@@ -95,7 +95,10 @@ class ProcessNetwork(NetworkMembers):
         """
         group_of = self._number_groups(groups)
         self._add_cuts(
-            (i, j) for i in self.parts for j in self.parts[i].hears if group_of.get(i) != group_of.get(j)
+            (i, j)
+            for i in self.configs
+            for j in self.configs[i].in_neighbours
+            if group_of.get(i) != group_of.get(j)
         )
 
     def cut(self, first: Hashable, second: Hashable) -> None:
@@ -116,7 +119,7 @@ class ProcessNetwork(NetworkMembers):
 
 
 async def run_in_processes(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
     protocol: str | ProtocolOf,
     *,
     faults: FaultsSection | Mapping[str, Any] | None = None,
@@ -127,7 +130,7 @@ async def run_in_processes(
     """Run a protocol with one operating-system process per agent over an embedded broker.
 
     Args:
-        parts: configurations from ``parts_of``; at least two agents.
+        configs: configurations from ``parts_of``; at least two agents.
         protocol: a function, or its name as ``module:function``. A closure or a script's function is copied.
         faults: a ``FaultsSection`` table or the equivalent dict, which names agents by id.
         during: an ``async def`` function that is called with the ``ProcessNetwork`` once every agent has
@@ -149,12 +152,12 @@ async def run_in_processes(
             refuse_async_agent(import_object(protocol) if isinstance(protocol, str) else protocol)
     with keep_given_code():
         target = assign_import_path(protocol)
-        script = copy_script_code([target], [parts, private])
+        script = copy_script_code([target], [configs, private])
         root = None if isinstance(protocol, str) else find_import_root(target)
         folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
-        loaded = _load_placeholder(_describe_network(parts, target, faults))
+        loaded = _load_placeholder(_describe_network(configs, target, faults))
     with tempfile.TemporaryDirectory() as directory:
-        network = ProcessNetwork(parts, ids, Path(directory))
+        network = ProcessNetwork(configs, ids, Path(directory))
         settings = LaunchSettings(
             None,
             None,
@@ -165,7 +168,7 @@ async def run_in_processes(
             import_path=tuple(folders),
             script=script,
         )
-        unrecorded_configs = {name: replace(config, record_every=0) for name, config in parts.items()}
+        unrecorded_configs = {name: replace(config, record_every=0) for name, config in configs.items()}
         running = run_processes(loaded, unrecorded_configs, RUN, settings)
         reports, _, _ = await (running if during is None else network.run_beside(running, during))
     return reports
@@ -192,13 +195,15 @@ def _describe_network(
     configs: Mapping[AgentId, AgentConfig], function: str, faults: FaultsSection | Mapping[str, Any] | None
 ) -> dict[str, object]:
     """Return the overrides that give a scenario these agents' graph, and these faults."""
-    directed = any(config.hears != config.heard_by for config in configs.values())
-    edges = [[j, i] for i, config in configs.items() for j in config.hears if directed or i < j]
+    directed = any(config.in_neighbours != config.out_neighbours for config in configs.values())
+    edges = [[j, i] for i, config in configs.items() for j in config.in_neighbours if directed or i < j]
     overrides: dict[str, object] = {
         "topology": {"nodes": list(configs), "edges": edges, "directed": directed},
         "record.every": 0,
     }
-    is_connected = is_strongly_connected(nx.DiGraph({i: config.hears for i, config in configs.items()}))
+    is_connected = is_strongly_connected(
+        nx.DiGraph({i: config.in_neighbours for i, config in configs.items()})
+    )
     if len(configs) == 2 or not is_connected:  # the placeholder's mechanism needs three connected agents
         overrides["mechanism"] = {"agent": DEFAULT_PROTOCOL if is_connected else function}
         overrides["environment"] = {}

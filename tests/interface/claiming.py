@@ -145,7 +145,9 @@ class Inertia(Cournot):
         super().__init__()
         self.alpha, self.belief = alpha, {}
 
-    def update(self, said):
-        super().update(said)
-        self.belief = {i: self.alpha * self.belief.get(i, x) + (1 - self.alpha) * x for i, x in said.items()}
+    def update(self, messages):
+        super().update(messages)
+        self.belief = {
+            i: self.alpha * self.belief.get(i, x) + (1 - self.alpha) * x for i, x in messages.items()
+        }
         return self.belief

@@ -102,7 +102,9 @@ MISTAKES = [
     lambda config: Say(1.0, kind="alone"),
     lambda config: Say(1.0, accepts=lambda body, sender: False),
     lambda config: Say(1.0, accepts=lambda body, sender: body + 1),
-    lambda config: Say(to=dict.fromkeys(config.out_neighbours, 1.0), accepts_told=lambda body, sender: False),
+    lambda config: Say(
+        to=dict.fromkeys(config.out_neighbours, 1.0), accepts_direct=lambda body, sender: False
+    ),
     lambda config: Say(config.all_settled(True)),
     lambda config: Say(1e200),
     lambda config: Say(1 / 0),

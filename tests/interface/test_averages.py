@@ -67,7 +67,7 @@ def test_inputs_of_unequal_shapes_fail_the_run(average, other):
 def test_they_carry_on_when_a_neighbour_has_returned(average, unit):
     def crash(config):
         rounds = 60 if config.agent == 3 else 80
-        return (yield from average(replace(config, contract={"rounds": rounds})))
+        return (yield from average(replace(config, rules={"rounds": rounds})))
 
     private = {i: x * unit for i, x in INPUTS["private"].items()}
     assert vicinal.run(nx.cycle_graph(4), crash, private=private, expected=3 * unit, lockstep=True).passed

@@ -102,7 +102,7 @@ def look_before_hearing(config):
     for body in (1.5, None, [1, [2]], {3: {4}}, np.ones(2)):
         if config.rules["settles"]:
             config.all_settled(False)
-        yield Say(body, to=dict.fromkeys(config.neighbours, body), accepts=note, accepts_told=note)
+        yield Say(body, to=dict.fromkeys(config.neighbours, body), accepts=note, accepts_direct=note)
     return shown
 
 
@@ -129,7 +129,7 @@ def validate_destructively(config):
     for _ in range(3):
         body = {"items": [config.agent, "signed"]}
         direct = dict.fromkeys(config.neighbours, body)
-        heard = yield Say(body, to=direct, accepts=is_signed, accepts_told=is_signed)
+        heard = yield Say(body, to=direct, accepts=is_signed, accepts_direct=is_signed)
     return heard.broadcasts, heard.direct
 
 
@@ -197,7 +197,7 @@ def test_an_edit_of_heard_acts_on_broadcasts_and_without_links_on_arrivals(links
         yield Say(0)
         other = 1 - config.agent
         heard = yield Say(1, to={other: 2})
-        heard.said[other] = 10
+        heard.messages[other] = 10
         heard.direct.clear()
         return heard.broadcasts[other], [body for _, body, _ in heard.arrivals]
 

@@ -144,14 +144,14 @@ def test_a_slow_import_of_a_bundled_mechanism_fails(monkeypatch):
     assert _check_no_slow_imports(load_scenario("star-9")).broken
 
 
-def careless(part, resume=None):
+def careless(config, resume=None):
     yield Say(("link",), kind="wishes", accepts=lambda body, src: type(body) is tuple and bool(set(body)))
 
 
 def test_message_validator_that_raises_is_reported_with_the_message():
     rules = {"life": f"{__name__}:careless"}
-    parts = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
-    found = validator_fuzzing.check_validators_never_raise(parts)
+    configs = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
+    found = validator_fuzzing.check_validators_never_raise(configs)
     assert found.number == 2  # two malformed messages make the validator raise: a dict and an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
     assert found.reason.endswith("when b sends ({},)")

@@ -9,9 +9,9 @@ class Halfway:
     def __init__(self):
         self.before, self.now = {}, {}
 
-    def update(self, said):
-        self.before, self.now = self.now or said, dict(said)
-        return {j: (m + self.before[j]) / 2 for j, m in said.items()}
+    def update(self, messages):
+        self.before, self.now = self.now or messages, dict(messages)
+        return {j: (m + self.before[j]) / 2 for j, m in messages.items()}
 
     def spread(self, agent):
         return float(np.abs(self.before[agent] - self.now[agent]).max())
@@ -26,8 +26,8 @@ class Halfway:
 class Forgetful:
     """A learning rule that is invalid because it lacks the methods ``restore`` and ``spread``."""
 
-    def update(self, said):
-        return said
+    def update(self, messages):
+        return messages
 
     def state(self):
         return ()

@@ -85,7 +85,7 @@ GRAPHS = {
 }
 
 
-def hears(graph: nx.DiGraph) -> dict[str, tuple[str, ...]]:
+def in_neighbours(graph: nx.DiGraph) -> dict[str, tuple[str, ...]]:
     return {i: tuple(sorted(graph.successors(i))) for i in sorted(graph)}
 
 
@@ -211,10 +211,10 @@ def parts(
         i: AgentConfig(
             agent=i,
             run="test",
-            hears=tuple(sorted(graph.successors(i))),
-            heard_by=tuple(sorted(graph.predecessors(i))),
-            utility=utilities.spec(i),
-            contract=contract,
+            in_neighbours=tuple(sorted(graph.successors(i))),
+            out_neighbours=tuple(sorted(graph.predecessors(i))),
+            private=utilities.spec(i),
+            rules=contract,
             record_every=0,
         )
         for i in sorted(graph)

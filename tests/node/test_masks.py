@@ -29,22 +29,24 @@ def path_of(agents, present=None, **privacy):
     """Return the configurations of the agents ``present`` on a path, with keys for all ``agents``."""
     rules, names = {MASKED_SUMS: {"colluders": 7, **privacy}}, [f"a{k:03}" for k in range(agents)]
     keyrings = draw_keyrings(names, rules[MASKED_SUMS])
-    parts = parts_of(nx.path_graph(names if present is None else [names[k] for k in present]), rules=rules)
-    return {i: replace(part, keyring=keyrings[i]) for i, part in parts.items()}
+    configs = parts_of(nx.path_graph(names if present is None else [names[k] for k in present]), rules=rules)
+    return {i: replace(config, keyring=keyrings[i]) for i, config in configs.items()}
 
 
-def run_wave(parts, waves):
+def run_wave(configs, waves):
     """Return each agent's reply to one masked wave, or its ``FloatingPointError``."""
 
-    def protocol(part, wave):
-        tree = yield from elect_masked_tree(part)
+    def protocol(config, wave):
+        tree = yield from elect_masked_tree(config)
         try:
             return (yield from aggregate_over_tree(tree, wave))
         except FloatingPointError as error:
             return error
 
-    protocols = {i: protocol(part, wave) for (i, part), wave in zip(parts.items(), waves, strict=True)}
-    return list(lockstep.run(protocols, {i: part.hears for i, part in parts.items()}).results.values())
+    protocols = {i: protocol(config, wave) for (i, config), wave in zip(configs.items(), waves, strict=True)}
+    return list(
+        lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()}).results.values()
+    )
 
 
 def ones(count):
@@ -74,10 +76,10 @@ def test_maxima_become_sums_or_comparisons_with_their_threshold():
 
 
 def test_a_wrong_key_is_detected():
-    parts = path_of(4)
-    parts["a002"].keyring["secret"] = SecretKey.generate().to_hex()
+    configs = path_of(4)
+    configs["a002"].keyring["secret"] = SecretKey.generate().to_hex()
     with pytest.raises(AgentError, match="masks do not cancel"):
-        run_wave(parts, ones(4))
+        run_wave(configs, ones(4))
 
 
 def test_masks_cancel_without_absent_agents_unless_too_few_remain():
@@ -120,16 +122,16 @@ def test_every_sum_and_every_reply_changes_the_mask():
 
 
 def test_a_masked_tree_sum_sends_no_readable_term_and_counts_all_its_rounds():
-    parts = path_of(3)
-    graph = {i: part.hears for i, part in parts.items()}
-    results, rounds = trace(graph, lambda i: run_tree_sum(parts[i], (2.5,), 3, 2))
+    configs = path_of(3)
+    graph = {i: config.in_neighbours for i, config in configs.items()}
+    results, rounds = trace(graph, lambda i: run_tree_sum(configs[i], (2.5,), 3, 2))
     assert {(result.value, result.rounds) for result in results.values()} == {((7.5,), len(rounds))}
     leaf, parent = rounds[-4]["a002"], rounds[-4]["a001"]
     term = leaf.to["a001"]
     assert decode_slots(term, 1)[0] != 2.5
     assert leaf.snapshot is None
-    assert not parent.accepts_told(term[1:], "a002")
-    assert not parent.accepts_told(tuple(term), "a002")
+    assert not parent.accepts_direct(term[1:], "a002")
+    assert not parent.accepts_direct(tuple(term), "a002")
 
 
 def test_every_agent_advances_its_masks_by_the_reply_of_a_wave(monkeypatch):
@@ -151,10 +153,10 @@ def test_at_least_three_and_at_least_the_stated_number_must_take_part(agents, pr
 
 @pytest.mark.parametrize(("agents", "change"), [(4, {"agents": 3}), (3, {"position": 3})])
 def test_a_keyring_for_another_ring_is_detected_in_the_election(agents, change):
-    parts = path_of(agents)
-    parts["a000"].keyring.update(change)
+    configs = path_of(agents)
+    configs["a000"].keyring.update(change)
     with pytest.raises(AgentError, match="who has which key"):
-        run_wave(parts, ones(agents))
+        run_wave(configs, ones(agents))
 
 
 def test_one_entry_out_of_range_voids_the_whole_term():

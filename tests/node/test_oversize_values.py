@@ -133,7 +133,7 @@ def test_a_huge_utility_is_refused():
 def test_a_message_just_within_the_limit_arrives_and_a_longer_one_does_after_the_advice():
     def agent(config):
         heard = yield vicinal.Say([[0] * 1000] * config.rules["rows"])  # a byte for each entry
-        return sum(map(len, heard.said[1 - config.agent]))
+        return sum(map(len, heard.messages[1 - config.agent]))
 
     assert run(agent, rules={"rows": 1030}, lockstep=True).values[0] == 1_030_000
     with pytest.raises(vicinal.RunFailed, match=ADVICE):

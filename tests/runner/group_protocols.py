@@ -59,7 +59,7 @@ def misbehave(config):
         case "refuses":
             yield Say(1.0, accepts=lambda body, sender: False)
         case "refuses direct":
-            yield Say(1.0, accepts_told=lambda body, sender: False)
+            yield Say(1.0, accepts_direct=lambda body, sender: False)
         case "validator raises":
             yield Say(1.0, accepts=lambda body, sender: body[0])
         case _:

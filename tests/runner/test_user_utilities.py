@@ -69,10 +69,10 @@ def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tm
 
 
 def test_bound_violation_is_found_in_the_same_round_after_a_crash(tmp_path):
-    parts = load_scenario(write(tmp_path, "edge = -1.0, press = 4.0")).parts("test")
+    configs = load_scenario(write(tmp_path, "edge = -1.0, press = 4.0")).parts("test")
     said = []
     for crash in (False, True):
-        network = Network(parts, protocol_of)
+        network = Network(configs, protocol_of)
         network.run_until(lambda network=network: network.agents["a1"].round >= 25)
         if crash:
             network.kill("a1", down=0.5)

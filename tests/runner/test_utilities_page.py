@@ -34,7 +34,7 @@ def test_the_example_runs_and_reaches_its_optimum(comfort):
 
 @pytest.mark.extended("takes over a quarter of a second")
 def test_the_example_keeps_the_bounds_it_declares(comfort):
-    for spec in load_scenario(comfort).utilities.values():
+    for spec in load_scenario(comfort).private.values():
         utility = build(spec)
         lowest, highest = utility.curvature
         for price in np.linspace(-100, 100, 41):

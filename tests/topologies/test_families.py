@@ -32,15 +32,13 @@ def load(*overrides: str, seed: int | None = None) -> Any:
 
 def test_a_public_environment_brings_its_mechanism_and_its_features_along() -> None:
     scenario = load(PUBLIC % 2, "utilities={}", "mechanism={}")
-    contract = scenario.contract()
+    contract = scenario.rules
     assert contract["mechanism"] == "public-goods"
     assert contract["features"] == 2
     assert "capacities" not in contract
     assert contract["stopping"]["scale"] == 1.0
-    assert all(len(u["theta"]) == len(u["sigma"]) == 2 for u in scenario.utilities.values())
-    assert (
-        load('environment={kind="public-goods"}', "utilities={}", "mechanism={}").contract()["features"] == 1
-    )
+    assert all(len(u["theta"]) == len(u["sigma"]) == 2 for u in scenario.private.values())
+    assert load('environment={kind="public-goods"}', "utilities={}", "mechanism={}").rules["features"] == 1
 
 
 @pytest.mark.parametrize("name", ["public-tree-31", "public-er-31"])
@@ -48,7 +46,7 @@ def test_a_public_environment_brings_its_mechanism_and_its_features_along() -> N
 def test_public_thesis_instances_sample_the_same_values_as_private_ones(name: str, seed: int) -> None:
     rng = np.random.default_rng(seed)
     theta, sigma = rng.uniform(-12.5, -0.02, 31), rng.uniform(10, 20, 31)
-    utilities = load_scenario(name, seed=seed).utilities.values()
+    utilities = load_scenario(name, seed=seed).private.values()
     assert [u["theta"] for u in utilities] == [[value] for value in theta.tolist()]
     assert [u["sigma"] for u in utilities] == [[value] for value in sigma.tolist()]
 
@@ -57,7 +55,7 @@ def test_log_cosh_samples_key_by_key_and_given_values_use_no_random_numbers() ->
     scenario = load(TWO, 'utilities={family="log-cosh", seed=5, high=[2.0, 3.0], width={uniform=[1, 2]}}')
     rng = np.random.default_rng(5)
     low, sigma, width = rng.uniform(1 / 25, 1, (3, 2)), rng.uniform(10, 20, (3, 2)), rng.uniform(1, 2, (3, 2))
-    for i, own in enumerate(scenario.utilities.values()):
+    for i, own in enumerate(scenario.private.values()):
         assert own == {
             "family": "log-cosh",
             "low": low[i].tolist(),
@@ -73,7 +71,7 @@ def test_quadratic_forms_draw_curvatures_then_rotations_then_sigma() -> None:
     rng = np.random.default_rng(5)
     curvature, turns = rng.uniform(0.5, 4.0, (3, 2)), rng.standard_normal((3, 2, 2))
     sigma = rng.uniform(10, 20, (3, 2))
-    for i, own in enumerate(scenario.utilities.values()):
+    for i, own in enumerate(scenario.private.values()):
         hessian = np.array(own["hessian"])
         # Compute the expected eigenvectors by QR, independently of the Gram-Schmidt code under test.
         basis, _ = np.linalg.qr(turns[i].T)
@@ -121,7 +119,7 @@ def test_utilities_given_agent_by_agent_are_taken_over(family: str) -> None:
             "low": [0.5, 0.5], "high": [2.0, 3.0], "sigma": [4.0, 4.0], "centre": [1.0, 1.0], "width": [1.0, 1.0],
         },
     }[family]  # fmt: skip
-    assert list(scenario.utilities.values()) == [{"family": family, **expected}] * 3
+    assert list(scenario.private.values()) == [{"family": family, **expected}] * 3
 
 
 # Each key is an invalid setting to apply to a scenario with three agents and two goods. Its value lists the
@@ -249,13 +247,13 @@ def test_a_class_beside_the_scenario_gets_drawn_and_plain_arguments(mine: Callab
     )
     scenario = load_scenario(path)
     target = np.random.default_rng(4).uniform(1, 2, (3, 2)).tolist()
-    assert [u["parameters"] for u in scenario.utilities.values()] == [
+    assert [u["parameters"] for u in scenario.private.values()] == [
         {"target": row, "unit": "W", "table": [[1, 2], [3, 4]]} for row in target
     ]
     assert scenario.import_path == (str(path.parent),)
     assert [module.suffix for module in scenario.own_modules] == [".py"]
-    part = scenario.parts("r")["a0"]
-    assert build(part.utility).demand(np.zeros(2)) == pytest.approx(target[0])
+    config = scenario.parts("r")["a0"]
+    assert build(config.private).demand(np.zeros(2)) == pytest.approx(target[0])
 
 
 def test_a_scenario_with_a_class_loads_again_from_what_it_resolves_to(mine: Callable[..., Path]) -> None:
@@ -267,7 +265,7 @@ def test_a_scenario_with_a_class_loads_again_from_what_it_resolves_to(mine: Call
     again_path.write_text(json.dumps(once.resolved()))
     again = load_scenario(again_path)
     assert again.hash == once.hash
-    assert again.utilities == once.utilities
+    assert again.private == once.private
 
 
 @pytest.mark.parametrize(
@@ -377,9 +375,9 @@ def test_any_family_loads_again_from_what_it_resolves_to(tmp_path: Path, data: d
     (tmp_path / "resolved.json").write_text(json.dumps(once.resolved()))
     again = load_scenario(tmp_path / "resolved.json")
     assert again.hash == once.hash
-    assert again.utilities == once.utilities
-    assert again.contract() == once.contract()
-    for utility in once.utilities.values():
+    assert again.private == once.private
+    assert again.rules == once.rules
+    for utility in once.private.values():
         lowest, highest = build(utility).curvature
         assert 1 / 5 < lowest.min() <= highest.max() < 5
 
@@ -387,6 +385,6 @@ def test_any_family_loads_again_from_what_it_resolves_to(tmp_path: Path, data: d
 def test_a_hessian_that_rounding_has_made_asymmetric_is_read_as_symmetric() -> None:
     above, below = -0.10491132946269045, -0.10491132946269044
     table = f"{{hessian=[[-1.0, {above!r}], [{below!r}, -1.0]], sigma=1}}"
-    hessian = load(TWO, one("quadratic-form", table)).utilities["a0"]["hessian"]
+    hessian = load(TWO, one("quadratic-form", table)).private["a0"]["hessian"]
     assert hessian[0][1] == hessian[1][0]
     assert above <= hessian[0][1] <= below

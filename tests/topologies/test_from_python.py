@@ -27,7 +27,7 @@ def test_a_graph_with_numbers_for_nodes_keeps_them():
     loaded = scenario_from_arguments(RING, utilities=FRAME, capacities=[8.0])
     assert loaded.nodes == {"0": 0, "1": 1, "2": 2, "3": 3}
     assert set(loaded.graph.edges) == {(str(a), str(b)) for u, v in RING.edges for a, b in ((u, v), (v, u))}
-    assert loaded.utilities == WANTED
+    assert loaded.private == WANTED
 
 
 def test_names_invalid_as_agent_ids_become_labels():
@@ -89,15 +89,13 @@ def test_a_loaded_scenario_may_be_changed(name):
     ids=["index", "positions", "arrow", "dict"],
 )
 def test_all_table_formats_give_the_same_scenario(table):
-    assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).utilities == WANTED
+    assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).private == WANTED
 
 
 @pytest.mark.extended("a further library of tables; the core has pandas and Arrow")
 def test_polars_frame_gives_the_same_scenario():
     polars = pytest.importorskip("polars")
-    assert (
-        scenario_from_arguments(RING, utilities=polars.DataFrame(ROWS), capacities=[8.0]).utilities == WANTED
-    )
+    assert scenario_from_arguments(RING, utilities=polars.DataFrame(ROWS), capacities=[8.0]).private == WANTED
 
 
 @pytest.mark.parametrize("separator", [",", ";", "\t"])
@@ -106,7 +104,7 @@ def test_a_file_is_read_as_spreadsheets_save_it(separator, tmp_path):
     FRAME.to_csv(
         path, sep=separator, index=False, decimal="," if separator == ";" else ".", encoding="utf-8-sig"
     )
-    assert scenario_from_arguments(RING, utilities=path, capacities=[8.0]).utilities == WANTED
+    assert scenario_from_arguments(RING, utilities=path, capacities=[8.0]).private == WANTED
 
 
 def test_families_may_be_mixed_and_follow_from_the_columns():
@@ -117,7 +115,7 @@ def test_families_may_be_mixed_and_follow_from_the_columns():
         {"agent": 3, "low": 0.5, "high": 1.0, "sigma": 8.0},
     ]
     loaded = scenario_from_arguments(RING, utilities=pd.DataFrame(rows), capacities=[8.0])
-    assert [own["family"] for own in loaded.utilities.values()] == ["quadratic", "log-cosh"] * 2
+    assert [private["family"] for private in loaded.private.values()] == ["quadratic", "log-cosh"] * 2
     assert scenario_from_arguments(loaded.resolved()).hash == loaded.hash
 
 
@@ -125,7 +123,7 @@ def test_numbers_of_several_goods_are_columns_or_lists():
     wide = FRAME.rename(columns={"sigma": "sigma.0"}).assign(**{"sigma.1": 7.0})
     deep = FRAME.assign(sigma=[[row["sigma"], 7.0] for row in ROWS])
     found = [
-        scenario_from_arguments(RING, utilities=table, capacities=[8.0, 3.0]).utilities
+        scenario_from_arguments(RING, utilities=table, capacities=[8.0, 3.0]).private
         for table in (wide, deep)
     ]
     assert found[0] == found[1]
@@ -149,7 +147,7 @@ def test_mechanism_implies_its_environment_and_capacities_become_shared_links():
     links = loaded.resolved()["environment"]["links"]
     assert list(links) == ["corn"]
     assert links["corn"]["capacity"] == 4.0
-    assert loaded.utilities["3"]["valuation"] == {"family": "log", "w": 6.0, "s": 1.0}
+    assert loaded.private["3"]["valuation"] == {"family": "log", "w": 6.0, "s": 1.0}
 
 
 def test_values_that_are_no_tables_come_from_the_only_column_or_from_all():

@@ -423,7 +423,9 @@ def network(folder, name, content, flows=(), more=""):
 
 def capacities(scenario):
     return {
-        name: link["capacity"] for own in scenario.utilities.values() for name, link in own["links"].items()
+        name: link["capacity"]
+        for private in scenario.private.values()
+        for name, link in private["links"].items()
     }
 
 
@@ -484,7 +486,7 @@ def test_demands_of_a_file_are_flows(tmp_path):
     content = SNDLIB.replace("  D1 ( a c ) 1 2.00 UNLIMITED\n", demands)
     scenario = network(tmp_path, "g.txt", content, more="demands = 3")
     assert scenario.agents == ("D3", "D4", "D5")
-    assert [own["valuation"]["w"] for own in scenario.utilities.values()] == [0.75, 1.0, 1.25]
+    assert [private["valuation"]["w"] for private in scenario.private.values()] == [0.75, 1.0, 1.25]
     assert scenario.notes[0].endswith("; no capacity is installed on 1 link; the smallest module is used")
     (tmp_path / "resolved.json").write_text(json.dumps(scenario.resolved()))
     assert load_scenario(tmp_path / "resolved.json").hash == scenario.hash

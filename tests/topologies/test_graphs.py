@@ -147,7 +147,7 @@ def test_a_topology_with_its_own_seed_keeps_it() -> None:
     own = 'topology={generator="random-tree", agents=12, seed=8}'
     one, two = load_scenario("ring-12", [own], seed=1), load_scenario("ring-12", [own], seed=2)
     assert list(one.graph.edges) == list(two.graph.edges)
-    assert one.utilities != two.utilities
+    assert one.private != two.private
 
 
 @pytest.mark.extended("tries many random examples")

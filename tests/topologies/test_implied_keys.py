@@ -20,6 +20,6 @@ VOTE = {
 )
 def test_an_unset_key_takes_its_only_valid_value(scenario, given, key, implied, contradiction):
     unset, stated = load_scenario(scenario, given), load_scenario(scenario, given | {key: implied})
-    assert (unset.hash, unset.utilities) == (stated.hash, stated.utilities)
+    assert (unset.hash, unset.private) == (stated.hash, stated.private)
     with pytest.raises(ScenarioError):
         load_scenario(scenario, given | {key: contradiction})

@@ -160,7 +160,10 @@ def test_the_marks_of_a_markdown_table_are_no_data(title, rule, total, tmp_path)
     (tmp_path / "t.md").write_text(f"{title}| **agent** | x |\n{rule}\n{rows}")
     mechanism = {"agent": "tests.runner.arrays.agents:echo"}
     loaded = scenario_from_arguments({"utilities": {"file": str(tmp_path / "t.md")}, "mechanism": mechanism})
-    assert {loaded.nodes[i]: own["value"] for i, own in loaded.private.items()} == {"a*": 3, "* b *": 4}
+    assert {loaded.nodes[i]: private["value"] for i, private in loaded.private.items()} == {
+        "a*": 3,
+        "* b *": 4,
+    }
 
 
 def test_sums_under_another_name_are_refused_in_the_last_row(tmp_path):
@@ -225,7 +228,7 @@ def test_an_empty_cell_is_none_in_the_place_of_its_column(table, expected, load)
 def test_a_missing_value_of_a_frame_is_none_too():
     frame = pytest.importorskip("pandas").DataFrame({"role": [None, "leader"], "load": [1, 2]}, ["a", "b"])
     loaded = scenario_from_arguments([("a", "b")], agent=echo, utilities=frame)
-    assert [own["value"] for own in loaded.private.values()] == [[None, 1], ["leader", 2]]
+    assert [private["value"] for private in loaded.private.values()] == [[None, 1], ["leader", 2]]
 
 
 def test_for_a_mechanism_an_empty_cell_names_the_key_that_leaves_its_column_out(tmp_path):

@@ -720,7 +720,7 @@ def test_a_key_of_a_network_that_reaches_no_agent_is_refused(wrong, wording, fol
 def test_overridden_families_drop_the_parameters_that_they_lack():
     overrides = {"environment.valuations.families": ["square-root"]}
     loaded = load_scenario("network-wireless-8", overrides)
-    assert {own["valuation"]["family"] for own in loaded.private.values()} == {"square-root"}
+    assert {private["valuation"]["family"] for private in loaded.private.values()} == {"square-root"}
     with pytest.raises(ScenarioError, match=r"valuations\.alpha: has no effect"):
         load_scenario("network-wireless-8", {"environment.valuations.alpha": 3.0} | overrides)
 

@@ -45,7 +45,7 @@ def test_the_order_of_names_and_rows_does_not_matter(case, seed, tmp_path):
     for table in (rows, frame, tmp_path / "scores.csv", series, cells, numbered):
         assert {
             i: own["scores"]
-            for i, own in scenario_from_arguments(RING, utilities=table, **arguments).own.items()
+            for i, own in scenario_from_arguments(RING, utilities=table, **arguments).private.items()
         } == lists
 
 
@@ -54,9 +54,9 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
     rng = random.Random(seed)
     rows = {i: shuffled({name: rng.uniform(1, 9) for name in NAMES}, rng) for i in RING}
     wants = {i: {"theta": -0.5, "sigma": row} for i, row in rows.items()}
-    goods = scenario_from_arguments(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).own
-    vote = scenario_from_arguments(RING, utilities=rows, agent="apex-voting").own
-    vectors = scenario_from_arguments(RING, utilities=rows, **SUM).own
+    goods = scenario_from_arguments(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).private
+    vote = scenario_from_arguments(RING, utilities=rows, agent="apex-voting").private
+    vectors = scenario_from_arguments(RING, utilities=rows, **SUM).private
     for i, row in rows.items():
         assert goods[i]["sigma"] == [row[name] for name in NAMES]
         assert dict(zip(vote[i]["names"], vote[i]["scores"], strict=True)) == row
@@ -69,7 +69,7 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
 def test_capacities_of_items_are_matched(capacities):
     rows = {i: {"early": 2, "late": 1} for i in RING}
     loaded = scenario_from_arguments(RING, utilities=rows, capacities=capacities, agent="apex-allocation")
-    assert (loaded.own["a"]["names"], loaded.own["a"]["capacities"]) == (["early", "late"], [3, 1])
+    assert (loaded.private["a"]["names"], loaded.private["a"]["capacities"]) == (["early", "late"], [3, 1])
 
 
 def test_coefficients_of_needs_are_matched():
@@ -78,7 +78,7 @@ def test_coefficients_of_needs_are_matched():
     loaded = scenario_from_arguments(
         nx.complete_graph(rows), utilities=frame, capacities=capacities, agent="maxmin"
     )
-    assert {i: own["coefficients"] for i, own in loaded.own.items()} == rows
+    assert {i: private["coefficients"] for i, private in loaded.private.items()} == rows
 
 
 def test_partners_are_named_by_their_nodes():
@@ -88,7 +88,7 @@ def test_partners_are_named_by_their_nodes():
     )
     # An agent's scores for its partners are sorted by the partners' ids. Ids are strings, so "10" comes
     # before "2".
-    assert loaded.own["Sao"]["scores"] == [9, 1]
+    assert loaded.private["Sao"]["scores"] == [9, 1]
 
 
 @pytest.mark.parametrize(
@@ -130,8 +130,8 @@ def with_attributes(**attributes):
 def test_node_attributes_are_utilities(arguments, name, entry):
     graph = with_attributes(width=3, **({name: entry} if name else entry))
     assert (
-        scenario_from_arguments(graph, **arguments).own
-        == scenario_from_arguments(graph, utilities=dict.fromkeys(graph, entry), **arguments).own
+        scenario_from_arguments(graph, **arguments).private
+        == scenario_from_arguments(graph, utilities=dict.fromkeys(graph, entry), **arguments).private
     )
 
 
@@ -142,7 +142,7 @@ def test_a_node_without_attributes_is_refused_unless_an_override_gives_the_utili
         scenario_from_arguments(graph, capacities=[8.0])
     assert scenario_from_arguments(
         graph, capacities=[8.0], overrides=["utilities.sigma=5.0", "utilities.seed=0"]
-    ).own["a"]["sigma"] == [5.0]
+    ).private["a"]["sigma"] == [5.0]
 
 
 def test_misspelt_attributes_are_named_when_utilities_are_missing():
@@ -166,11 +166,11 @@ def test_columns_that_name_no_alternative_are_matched_by_position():
     loaded = scenario_from_arguments(
         RING, utilities=rows, agent="apex-voting", environment={"alternatives": ["z", "x", "y"]}
     )
-    assert loaded.own["c"]["scores"] == [0, 5, 1]
+    assert loaded.private["c"]["scores"] == [0, 5, 1]
     assert any("s1, s2, s3 were matched by position to z, x, y" in note for note in loaded.notes)
 
 
 def test_columns_that_name_no_partner_are_matched_by_position():
     rows = [{"agent": i, "s1": 2, "s2": 5} for i in "abcd"]
     loaded = scenario_from_arguments(nx.cycle_graph("abcd"), utilities=rows, agent="apex-matching")
-    assert loaded.own["c"]["scores"] == [2, 5]
+    assert loaded.private["c"]["scores"] == [2, 5]

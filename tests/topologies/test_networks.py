@@ -467,7 +467,7 @@ def test_a_link_by_hand_with_one_user_that_cannot_bind_is_left_out(tmp_path, tex
     )
     loaded, plain = load_scenario(path), tmp_path / "plain.toml"
     plain.write_text(text)
-    assert loaded.utilities == load_scenario(plain).utilities
+    assert loaded.private == load_scenario(plain).private
     path.write_text(
         path.read_text().replace(
             f'capacity = {most}\nagents = ["a"]', f'capacity = {most - 0.1}\nagents = ["a"]'
@@ -571,13 +571,11 @@ def test_flows_take_the_kth_shortest_path_and_idle_edges_are_left_out(tmp_path):
     path.write_text(ROUTED)
     loaded = load_scenario(path)
     links = {
-        name: sorted(own["coefficients"])
-        for u in loaded.utilities.values()
-        for name, own in u["links"].items()
+        name: sorted(own["coefficients"]) for u in loaded.private.values() for name, own in u["links"].items()
     }
     assert links == {"A--B": ["f1", "f5"], "A--C": ["f2", "f4"], "B--C": ["f2", "f3"]}
-    assert loaded.utilities["f3"]["links"]["B--C"]["capacity"] == 2.0
-    assert loaded.utilities["f4"]["links"]["A--C"]["capacity"] == 9.0
+    assert loaded.private["f3"]["links"]["B--C"]["capacity"] == 2.0
+    assert loaded.private["f4"]["links"]["A--C"]["capacity"] == 9.0
 
 
 @pytest.mark.parametrize("suffix", ["graphml", "gml", "edgelist"])
@@ -598,7 +596,7 @@ def test_a_backbone_is_read_from_a_file(tmp_path, suffix):
     start, end = ROUTED.index("capacity = 4.0"), ROUTED.index("[environment.flows]")
     path.write_text(f'{ROUTED[:start]}file = "backbone.{suffix}"\n{ROUTED[end:]}')
     loaded = load_scenario(path)
-    assert loaded.utilities["f3"]["links"]["B--C"]["capacity"] == 2.0
+    assert loaded.private["f3"]["links"]["B--C"]["capacity"] == 2.0
 
 
 @pytest.mark.extended(
@@ -614,10 +612,10 @@ def test_bundled_networks_resolve_to_themselves(tmp_path, name, prices):
     path.write_text(json.dumps(loaded.resolved()))
     again = load_scenario(path)
     assert again.hash == loaded.hash
-    assert again.utilities == loaded.utilities
-    assert again.contract() == loaded.contract()
-    for agent, own in loaded.utilities.items():
-        assert build_contract(agent, loaded.contract(), own).me == agent
+    assert again.private == loaded.private
+    assert again.rules == loaded.rules
+    for agent, private in loaded.private.items():
+        assert build_contract(agent, loaded.rules, private).me == agent
 
 
 def test_components_that_share_no_link_are_connected(tmp_path):
@@ -630,11 +628,11 @@ def test_components_that_share_no_link_are_connected(tmp_path):
 
 def test_agent_is_given_only_its_own_links():
     loaded = load_scenario("network-abilene-18")
-    for agent, own in loaded.utilities.items():
-        assert all(agent in facts["coefficients"] for facts in own["links"].values())
-        assert own["forwards"] == {}
-        assert set(own["valuation"]) <= {"family", "w", "s", "alpha"}
-    assert "links" not in loaded.contract()
+    for agent, private in loaded.private.items():
+        assert all(agent in facts["coefficients"] for facts in private["links"].values())
+        assert private["forwards"] == {}
+        assert set(private["valuation"]) <= {"family", "w", "s", "alpha"}
+    assert "links" not in loaded.rules
 
 
 @pytest.mark.extended(only=["abilene-18"])
@@ -642,7 +640,7 @@ def test_agent_is_given_only_its_own_links():
 def test_a_network_is_shown_with_utilities_and_links(name):
     loaded = load_scenario(f"network-{name}")
     shown = format_scenario(loaded, 120)
-    for agent, own in loaded.utilities.items():
+    for agent, private in loaded.private.items():
         line = next(text for text in shown.splitlines() if text.startswith(f"  {agent}  "))
-        assert own["valuation"]["family"] in line
-        assert all(link in line for link in own.get("links", own.get("rows")))
+        assert private["valuation"]["family"] in line
+        assert all(link in line for link in private.get("links", private.get("rows")))

@@ -56,12 +56,12 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
     frame = pd.DataFrame(names | {"Theta": -0.5, "Sigma (EUR)": sigma, "Address": "1, Main St; rear"})
     for table in save(frame, tmp_path, rng):
         loaded = scenario_from_arguments(TOWNS, utilities=table, capacities=[4.0])
-        assert [loaded.own[i]["sigma"][0] for i in IDS] == sigma
+        assert [loaded.private[i]["sigma"][0] for i in IDS] == sigma
         assert "not read: Address" in loaded.notes[-1]
     for path in save(
         pd.DataFrame({"Agent": ["KOLN", "new york", "Bonn"], "p": sigma, "q": 0.5}), tmp_path, rng
     )[1:]:
-        own = scenario_from_arguments(TOWNS, agent="apex-voting", environment={"file": str(path)}).own
+        own = scenario_from_arguments(TOWNS, agent="apex-voting", environment={"file": str(path)}).private
         assert [own[i]["scores"][own[i]["names"].index("p")] for i in IDS] == sigma
     lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
     for table in save(lines, tmp_path, rng):
@@ -186,7 +186,7 @@ def test_a_scenario_names_a_table_or_all_parameters(tmp_path):
     loaded = load_scenario(
         path, {"utilities": keys | {"columns": {"theta": "t", "sigma": "s", "floor": "min"}}}
     )
-    assert [own["sigma"] for own in loaded.own.values()] == [[9, 8], [1250, 1250]]
+    assert [private["sigma"] for private in loaded.private.values()] == [[9, 8], [1250, 1250]]
     assert loaded.spec.environment.floors == {"Koln": 1, "Bonn": 0}
     assert loaded.notes == ('s.toml: line 4 ("Total") is left out',)
     assert scenario_from_arguments(loaded.resolved()).hash == loaded.hash
@@ -214,7 +214,7 @@ def test_matrices_triples_and_links_as_nodes():
     ]
     assert not scenario_from_arguments(cycle + cycle.T, agent=MINIMUM, environment=NUMBERS).directed
     loaded = scenario_from_arguments([("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, agent="maxmin")
-    assert loaded.own["x"]["holds"] == {"x": 6.0}
+    assert loaded.private["x"]["holds"] == {"x": 6.0}
 
 
 def damage(text, rng):

@@ -22,7 +22,9 @@ class ScalarUtilityEnvironment(Environment):
     """An environment that takes functions and textbook families as utilities."""
 
     def _list_notices(self, loaded: LoadedScenario) -> Iterable[str]:
-        return check_loop_variables({i: list_utility_functions(own) for i, own in loaded.private.items()})
+        return check_loop_variables(
+            {i: list_utility_functions(private) for i, private in loaded.private.items()}
+        )
 
 
 class ScalarUtilitySection(Section):

@@ -56,6 +56,6 @@ def _depends_on_seed(loaded: LoadedScenario) -> bool:
     others = (loaded.spec.model_copy(update={"seed": loaded.spec.seed + k}) for k in (1, 2))
     built = (loaded._build_inputs(spec) for spec in others)
     try:
-        return any(repr(inputs) != repr(loaded.utilities) for inputs in built)
+        return any(repr(inputs) != repr(loaded.private) for inputs in built)
     except Invalid:  # they are valid only with some seeds
         return True

@@ -45,4 +45,4 @@ class BandwidthModel:
 def _measure_without_tags(message: codec.Message) -> int:
     has_rule = is_settling(message.kind) and message.body is not None
     body = message.body[0] if has_rule else message.body
-    return codec.measure_bodies(message) - measure_tags(body) - measure_tags(message.told)
+    return codec.measure_bodies(message) - measure_tags(body) - measure_tags(message.direct)

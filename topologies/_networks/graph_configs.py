@@ -32,4 +32,4 @@ def configure_unlinked_agents(
     inputs = {i: private.get(node, private.get(i, {})) for node, i in ids.items()}
     copies = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
     game = Game(dict(rules), {i: {} for i in inputs}, nx.empty_graph(list(inputs), nx.DiGraph))
-    return {i: replace(config, utility=copies[i]) for i, config in game.parts(RUN).items()}
+    return {i: replace(config, private=copies[i]) for i, config in game.parts(RUN).items()}

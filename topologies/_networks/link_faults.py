@@ -86,7 +86,7 @@ def build_link_queues(faults: FaultsSection | None) -> LinkQueues | None:
 
 
 def apply_slowdowns(
-    parts: Mapping[AgentId, AgentConfig], faults: FaultsSection
+    configs: Mapping[AgentId, AgentConfig], faults: FaultsSection
 ) -> dict[AgentId, AgentConfig]:
     """Slow down the asynchronous agents that the scenario marks as slow. Return the agents' configurations,
     with each slow agent's time between steps multiplied by its slowdown factor.
@@ -95,5 +95,5 @@ def apply_slowdowns(
         name: replace(config, tick=config.tick * faults.slow[name])
         if config.tick is not None and name in faults.slow
         else config
-        for name, config in parts.items()
+        for name, config in configs.items()
     }

@@ -47,7 +47,7 @@ def _bound_diameter(config: AgentConfig) -> Protocol:
         return (yield from convergecast(config.agent)).diameter
     reached, diameter = yield from _survey_with_bits(config._places[config.agent])
     if unheard := Nodes(config._nodes).select(
-        j for j in config.heard_by if not reached >> config._places[j] & 1
+        j for j in config.out_neighbours if not reached >> config._places[j] & 1
     ):
         raise ValueError(
             f"config.all_settled: no path leads back from {unheard[0]!r}, so this agent cannot learn whether "
@@ -67,7 +67,7 @@ def _survey_with_bits(place: int) -> Protocol:
     while not (is_complete and rounds >= 2 * largest + 2):
         heard = yield Say((encode_bits(reached), largest), accepts=_SURVEY_MESSAGE)
         before = reached
-        for bits, eccentricity in heard.said.values():
+        for bits, eccentricity in heard.messages.values():
             reached |= int.from_bytes(bits)
             largest = max(largest, eccentricity)
         if reached == before and not is_complete:

@@ -89,7 +89,7 @@ class ActingAgent(LoopAgent):
             None if yielded.record is None else self._measurements.flatten(yielded.record, self.protocol)
         )
         self.stage = ACT_KIND
-        self.accepts = self.accepts_told = None
+        self.accepts = self.accepts_direct = None
         self._waited = 0
         return True
 

@@ -22,7 +22,7 @@ from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
 from vicinal.node.protocol._rules.wire_format import wire_format_of
 from vicinal.node.protocol._stepping.declarations import ONE_WAY_SENDERS
-from vicinal.node.protocol.agent_config import ALL_SETTLED, NO_INPUT
+from vicinal.node.protocol.agent_config import ALL_SETTLED, NO_INPUT, remove_private_input
 from vicinal.node.protocol.shapes import IDS_ARE_NODES
 
 if TYPE_CHECKING:
@@ -52,10 +52,11 @@ class MessageTranslator:
         if config._world is not None:
             config._world._packer = self.packer
         unpack = partial(unpack_input, with_arrays=True)
-        private = NO_INPUT if NO_INPUT in config.private else unpack(config.private["value"])
+        private = unpack(config.private["value"])
         rules = unpack({"stopping": config.rules["stopping"], **config.rules["rules"]})
-        inputs = {"utility": private, "contract": rules}
-        self.config = self.nodes.show_config(config, **inputs)
+        self.config = self.nodes.show_config(config, private=private, rules=rules)
+        if NO_INPUT in config.private:
+            self.config = remove_private_input(self.config)
         self.resume = decode_if_tagged(resume)
         self._senders = self.config.in_neighbours
         self._receivers = self.config.out_neighbours
@@ -86,13 +87,19 @@ class MessageTranslator:
             body = self.packer.pack(body)
         direct = self._address_direct(say.to) if say.to else None
         snapshot = say.snapshot if say.snapshot is None else encode_snapshot(say.snapshot)
-        if body is not say.body or snapshot is not say.snapshot or say.to or say.accepts or say.accepts_told:
+        if (
+            body is not say.body
+            or snapshot is not say.snapshot
+            or say.to
+            or say.accepts
+            or say.accepts_direct
+        ):
             say = Say(
                 body,
                 direct or {},
                 say.kind,
                 self.translate_validator(say.accepts),
-                self.translate_validator(say.accepts_told),
+                self.translate_validator(say.accepts_direct),
                 say.report,
                 say.record,
                 snapshot,
@@ -110,13 +117,13 @@ class MessageTranslator:
 
     def show(self, heard: Heard) -> Heard:
         """Do as ``copy_received``, and put nodes in place of the senders' ids."""
-        broadcasts = self.settling.detach(heard) if self.settling else heard.said
-        direct = self._show_bodies(heard.told) if heard.told else {}
-        said = self._show_bodies(broadcasts)
+        broadcasts = self.settling.detach(heard) if self.settling else heard.messages
+        direct = self._show_bodies(heard.direct) if heard.direct else {}
+        messages = self._show_bodies(broadcasts)
         if self.links:
-            shown = self.links.receive(self.links.sent_kind, said, direct, dict.fromkeys(said))
+            shown = self.links.receive(self.links.sent_kind, messages, direct, dict.fromkeys(messages))
         else:
-            shown = Heard(said, direct, (), heard.report, heard.verdict, heard.skipped)
+            shown = Heard(messages, direct, (), heard.report, heard.decision, heard.skipped)
         self.packer.heard = shown
         return self.show_gone(shown, self.nodes.select(heard.gone)) if heard.gone else shown
 
@@ -154,8 +161,8 @@ class MessageTranslator:
 
     def _show_returns(self, heard: Heard) -> Heard:
         senders = self._senders
-        if len(heard.said) < len(senders):
-            heard = replace(heard, said=MessagesAfterReturns(senders, heard.said))
+        if len(heard.messages) < len(senders):
+            heard = replace(heard, messages=MessagesAfterReturns(senders, heard.messages))
         if len(heard.gone) == len({*senders, *self._receivers}):
             self._lonely_rounds += 1
         if self._lonely_rounds > _MAX_LONELY_ROUNDS:
@@ -188,7 +195,7 @@ class MessageTranslator:
         A neighbour that has failed is not among them.
         """
         config = self._config
-        ids = {*config.heard_by, *config.absent, *(config.hears if config.free else ())}
+        ids = {*config.out_neighbours, *config.absent, *(config.in_neighbours if config.free else ())}
         return self.nodes.by_id.keys() - ids
 
     def _refuse_addressee(self, node: object) -> ValueError:

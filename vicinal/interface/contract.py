@@ -53,7 +53,7 @@ class Contract[View](Protocol):
         """Return whether ``body`` is a valid message from neighbour ``src``."""
         ...
 
-    def view(self, said: Mapping[AgentId, Matrix]) -> View:
+    def view(self, messages: Mapping[AgentId, Matrix]) -> View:
         """Extract from the neighbours' messages the values that ``outcome`` and ``best_response`` need. The
         agent's own message is not used.
         """

@@ -21,10 +21,10 @@ class Market:
         """Check the type and shape of a neighbour's message, which is untrusted input."""
         return type(body) is np.ndarray and body.dtype == np.float64 and body.shape == (2, self.utility.goods)
 
-    def view(self, said):
+    def view(self, messages):
         """Return the others' total demand, the guess of this agent's demand, and the demand to guess."""
-        demands = sum(said[j][0] for j in self.others)
-        return demands, said[self.guessed_by][1].copy(), said[self.guesses][0].copy()
+        demands = sum(messages[j][0] for j in self.others)
+        return demands, messages[self.guessed_by][1].copy(), messages[self.guesses][0].copy()
 
     def price(self, view, mine):
         demands, guess_of_mine, _ = view

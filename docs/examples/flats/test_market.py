@@ -9,8 +9,8 @@ HEARS = {i: tuple(j for j in FLATS if j != i) for i in FLATS}
 UTILITIES = samples.quadratics(HEARS, eta=4.0)
 
 
-def build(hears, utilities):
-    return {i: Market(i, hears[i], utilities[i], capacity=10.0, delta=10.2) for i in hears}
+def build(in_neighbours, utilities):
+    return {i: Market(i, in_neighbours[i], utilities[i], capacity=10.0, delta=10.2) for i in in_neighbours}
 
 
 def test_the_market_keeps_the_laws():

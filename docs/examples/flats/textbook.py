@@ -12,8 +12,10 @@ class PriceTaking(Market):
         return (demands + mine) / self.delta
 
 
-def build(hears, utilities):
-    return {i: PriceTaking(i, hears[i], utilities[i], capacity=10.0, delta=10.2) for i in hears}
+def build(in_neighbours, utilities):
+    return {
+        i: PriceTaking(i, in_neighbours[i], utilities[i], capacity=10.0, delta=10.2) for i in in_neighbours
+    }
 
 
 print(check_mechanism(build, HEARS, UTILITIES, Shares([10.0])))

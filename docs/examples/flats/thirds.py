@@ -9,10 +9,10 @@ class Thirds:
     def __init__(self):
         self.before = self.now = {}
 
-    def update(self, said):
+    def update(self, messages):
         """Take this round's messages by sender (the agent's own under "") and return the beliefs."""
-        self.before, self.now = (self.now or said), dict(said)
-        return {j: (2 * m + self.before[j]) / 3 for j, m in said.items()}
+        self.before, self.now = (self.now or messages), dict(messages)
+        return {j: (2 * m + self.before[j]) / 3 for j, m in messages.items()}
 
     def spread(self, agent):
         """Return the largest difference between an agent's remembered and newest messages."""

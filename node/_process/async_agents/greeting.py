@@ -41,7 +41,9 @@ class Greeting:
         self._publish = publish
         self._wave = wave
         self._digest = status.digest_with_launch_id(config.digest(), config.seal)
-        self._neighbours = [] if clock.announced else sorted({*config.hears, *config.heard_by} - wave.members)
+        self._neighbours = (
+            [] if clock.announced else sorted({*config.in_neighbours, *config.out_neighbours} - wave.members)
+        )
         self._state = status.UP
         self._announced_news = self._news
         self._pauses: Iterator[float] = iter(())

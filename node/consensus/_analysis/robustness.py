@@ -26,7 +26,9 @@ MAX_EXHAUSTIVE_AGENTS = 18
 QUICK_SEARCH_EFFORT = 20_000
 
 
-def find_non_robust_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> tuple[Cut | None, bool]:
+def find_non_robust_cut(
+    in_neighbours: Mapping[AgentId, Sequence[AgentId]], r: int
+) -> tuple[Cut | None, bool]:
     """Search for two disjoint sets in which no agent has ``r`` in-neighbours outside its own set.
 
     A graph is r-robust if there is no such cut. Trimmed averaging with f Byzantine agents needs r = 2f + 1,
@@ -36,16 +38,16 @@ def find_non_robust_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> t
     exhaustive search of ``vicinal.node.consensus._analysis.closed_sets``, which gives up after a few seconds.
 
     Args:
-        hears: each agent's in-neighbours.
+        in_neighbours: each agent's in-neighbours.
         r: the required robustness, at least 1.
     Returns:
         The cut (two sorted sets, the smaller first) or None, and whether that answer is proved. A cut is
             always a proof.
     """
-    agents = sorted(hears)
+    agents = sorted(in_neighbours)
     index = {agent: k for k, agent in enumerate(agents)}
-    in_neighbours = tuple(sum(1 << index[j] for j in set(hears[agent])) for agent in agents)
-    cut, proven = _find_cut_bitmasks(in_neighbours, r)
+    bitmasks = tuple(sum(1 << index[j] for j in set(in_neighbours[agent])) for agent in agents)
+    cut, proven = _find_cut_bitmasks(bitmasks, r)
     if cut is None:
         return None, proven
     first, second = sorted(cut, key=lambda subset: (subset.bit_count(), list(bitmask_indices(subset))))

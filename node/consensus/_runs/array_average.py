@@ -138,7 +138,7 @@ class ArrayAverage:
                     to={} if broadcasts else messages,
                     kind=f"{rules['primitive']}-arrays",
                     accepts=accepts,
-                    accepts_told=mixer.accepts,
+                    accepts_direct=mixer.accepts,
                     record={**extra, **estimate_measurements(self.values)},
                 )
                 bodies = heard.messages

@@ -87,7 +87,7 @@ class AsynchronousAverage:
             heard = yield Say(
                 to=mixer.send(schedule.recipients_in_round(tick), tick),
                 kind=f"{self._primitive}-arrays",
-                accepts_told=mixer.accepts,
+                accepts_direct=mixer.accepts,
                 report=(point_range(estimate),),
                 record=estimate_measurements(values) | ({} if tick else graph_size_measurements(*setup[:2])),
                 snapshot=snapshot,

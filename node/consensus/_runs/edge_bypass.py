@@ -130,7 +130,9 @@ def run_bypassing_silent_edges(
     while result is None:
         attempt = _Attempt(monitor.view, monitor.usable_neighbours(), envelope)
         view = attempt.view
-        protocol = start(replace(config, hears=attempt.neighbours, heard_by=attempt.neighbours), state)
+        protocol = start(
+            replace(config, in_neighbours=attempt.neighbours, out_neighbours=attempt.neighbours), state
+        )
         say = next(protocol)
         state = None
         while result is None and view == monitor.view:
@@ -192,7 +194,7 @@ class _Attempt:
         if not self.accepts(say, envelope, j):
             return False
         direct = heard.direct.get(j)
-        return direct is None or say.accepts_told is None or say.accepts_told(direct, j)
+        return direct is None or say.accepts_direct is None or say.accepts_direct(direct, j)
 
     def _has_body_of_this_view(self, envelope: Any) -> bool:
         return envelope[1] == self.view and envelope[4] is not None

@@ -51,7 +51,7 @@ def agree_on_input_range(config: AgentConfig, diameter: int) -> Generator[Say, H
     """
     if not needs_input_range(config.rules, config.private):
         return ()
-    x = validate_input(config.utility["value"][0])
+    x = validate_input(config.private["value"][0])
     negated, high = yield from maximum((-x, x), diameter)
     return -negated, high
 
@@ -65,8 +65,8 @@ def centre_on_input_range(config: AgentConfig, bounds: InputRange) -> AgentConfi
     if not bounds:
         return config
     low, high = bounds
-    (x,) = config.utility["value"]
-    stopping = config.contract["stopping"]
+    (x,) = config.private["value"]
+    stopping = config.rules["stopping"]
     if "centred" not in config.private:
         tolerance = stopping["tolerance"] * (high - low)
     else:
@@ -76,8 +76,8 @@ def centre_on_input_range(config: AgentConfig, bounds: InputRange) -> AgentConfi
     absolute = {**stopping, "tolerance": tolerance, "relative": False}
     return replace(
         config,
-        utility={**config.utility, "value": [x - 0.5 * (low + high)]},
-        contract={**config.contract, "stopping": absolute},
+        private={**config.private, "value": [x - 0.5 * (low + high)]},
+        rules={**config.rules, "stopping": absolute},
     )
 
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.average import AverageResult, Tolerance
 
 
-def run_consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
+def run_consensus(config: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
     """Run one agent's part of the consensus algorithm named in the run's shared rules, in synchronous rounds.
 
     The rules hold ``primitive`` (a key of ``PRIMITIVES``), ``rho`` for
@@ -50,39 +50,39 @@ def run_consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResu
         DiameterTooSmall: if the given diameter is less than the graph's.
         NotRobust: at all agents in the same round, if an agent has too few neighbours for trimmed averaging.
     """
-    rules = part.contract
-    primitive, _ = algorithm_and_input(part)
+    rules = config.rules
+    primitive, _ = algorithm_and_input(config)
     if "diameter" in rules:
         diameter = int(rules["diameter"])
-        agents = yield from confirm_diameter(part.agent, diameter)
+        agents = yield from confirm_diameter(config.agent, diameter)
     else:
-        discovery: Protocol = survey(part.agent)
+        discovery: Protocol = survey(config.agent)
         if primitive == "diameter":
             discovery = with_measurements(discovery, lambda say: {"estimate": float(say.body[1])})
         routes = yield from discovery
         agents, diameter = len(routes.agents), routes.diameter
-    return (yield from run_after_discovery(part, agents, diameter))
+    return (yield from run_after_discovery(config, agents, diameter))
 
 
 def run_after_discovery(
-    part: AgentConfig, agents: int, diameter: int
+    config: AgentConfig, agents: int, diameter: int
 ) -> Generator[Say, Heard, ConsensusAgentResult]:
     """Run the configured consensus algorithm, once the number of agents and the graph's diameter
     are known.
     """
-    primitive, values = algorithm_and_input(part)
+    primitive, values = algorithm_and_input(config)
     if primitive in FINITE_ALGORITHMS:
-        return (yield from FINITE_ALGORITHMS[primitive].run(part, values, agents, diameter))
-    if needs_array_averaging(part.rules, part.private):
-        arrays = ArrayAverage(part, agents, diameter, graph_size_measurements(agents, diameter))
+        return (yield from FINITE_ALGORITHMS[primitive].run(config, values, agents, diameter))
+    if needs_array_averaging(config.rules, config.private):
+        arrays = ArrayAverage(config, agents, diameter, graph_size_measurements(agents, diameter))
         yield from arrays.run()
         mean = tuple(arrays.values.tolist())
         result_type = ResultWithoutRelays if arrays.ignored_relays else ConsensusAgentResult
         return result_type(
             primitive, mean, agents, diameter, arrays.rounds, False, arrays.converged, stalled=arrays.stalled
         )
-    bounds = yield from agree_on_input_range(part, diameter)
-    averaging = AveragingFactory(part)
+    bounds = yield from agree_on_input_range(config, diameter)
+    averaging = AveragingFactory(config)
     averaged = yield from together(
         lambda resume: averaging.run_averaging(agents, diameter, bounds, resume),
         lambda resume: averaging.create_stopping_rule(diameter, bounds, resume),
@@ -97,7 +97,7 @@ class AveragingFactory:
 
     def __init__(self, config: AgentConfig) -> None:
         self._config = config
-        self._monitor = StallMonitor(enabled="detect_stall" in config.contract["stopping"], proved=True)
+        self._monitor = StallMonitor(enabled="detect_stall" in config.rules["stopping"], proved=True)
 
     @property
     def _own_offset(self) -> float:
@@ -143,45 +143,45 @@ class AveragingFactory:
         )
 
 
-def algorithm_and_input(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
+def algorithm_and_input(config: AgentConfig) -> tuple[str, tuple[float, ...]]:
     """Return the name of the configured consensus algorithm and the numbers that this agent contributes to
     it.
 
     Raises:
         ValueError: if the primitive is unknown or cannot take these values.
     """
-    primitive = part.contract["primitive"]
+    primitive = config.rules["primitive"]
     if primitive not in PRIMITIVES:
         raise ValueError(f"unknown primitive {primitive!r}; expected one of {', '.join(PRIMITIVES)}")
-    if part.utility["family"] != "value":
-        raise ValueError(f"expected a utility of family 'value', got {part.utility['family']!r}")
-    values = tuple(float(v) for v in part.utility["value"])
+    if config.private["family"] != "value":
+        raise ValueError(f"expected a utility of family 'value', got {config.private['family']!r}")
+    values = tuple(float(v) for v in config.private["value"])
     if primitive == "trimmed" and len(values) != 1:
         raise ValueError(f"{primitive} averages one number per agent, got {len(values)}")
     return primitive, values
 
 
 def create_averaging_protocol(
-    part: AgentConfig, agents: int, diameter: int, resume: Any, schedule: Callable[[int], float] | None
+    config: AgentConfig, agents: int, diameter: int, resume: Any, schedule: Callable[[int], float] | None
 ) -> Protocol:
     """Return the configured averaging protocol for one number. Run it together with a stopping rule.
     A ``schedule`` replaces the tolerance of the rules.
     """
-    rules = part.rules
-    (x,), stopping = part.utility["value"], rules["stopping"]
+    rules = config.rules
+    (x,), stopping = config.private["value"], rules["stopping"]
     limit, initial_measurements = stopping.get("max_rounds"), graph_size_measurements(agents, diameter)
     # The ``counters`` stopping rule compares only neighbours' estimates, whose differences add up along a
     # path. Divide the tolerance by the diameter so that it holds between any two agents.
     hops = max(1, diameter)
     local: Tolerance | None = None
-    if stopping_rule_name(part) == "counters":
+    if stopping_rule_name(config) == "counters":
         local = (lambda rounds: schedule(rounds) / hops) if schedule else float(stopping["tolerance"]) / hops
     options = ScalarOptions(local, limit, initial_measurements, resume)
-    return SCALAR_AVERAGES[rules["primitive"]].create(part, x, options)
+    return SCALAR_AVERAGES[rules["primitive"]].create(config, x, options)
 
 
 def create_stopping_rule(
-    part: AgentConfig,
+    config: AgentConfig,
     diameter: int,
     resume: Any,
     tolerance: Callable[[float], float] | None = None,
@@ -196,15 +196,15 @@ def create_stopping_rule(
     Raises:
         ValueError: for an unknown rule.
     """
-    if stopping_rule_name(part) == "windows":
+    if stopping_rule_name(config) == "windows":
         rule = asynchronous_windows if in_transit else windows
-        return rule(diameter, tolerance or float(part.contract["stopping"]["tolerance"]), resume)
+        return rule(diameter, tolerance or float(config.rules["stopping"]["tolerance"]), resume)
     return counters(diameter, resume)
 
 
-def stopping_rule_name(part: AgentConfig) -> str:
+def stopping_rule_name(config: AgentConfig) -> str:
     """Return the name of the stopping rule, or raise ValueError if it is unknown."""
-    rule = part.contract["stopping"].get("rule", "windows")
+    rule = config.rules["stopping"].get("rule", "windows")
     if rule not in ("windows", "counters"):
         raise ValueError(f"unknown stopping rule {rule!r}; expected windows or counters")
     return str(rule)

@@ -81,7 +81,7 @@ def average_arrays(
             ((int(edges.sizes[k]), mass[k]), *window.message_of(k)),
             kind=_KIND,
             accepts=accepts,
-            accepts_told=accepts_mass,
+            accepts_direct=accepts_mass,
             record={**extra, **estimate_measurements(estimates.values[k])},
         )
 
@@ -194,10 +194,13 @@ class _Window:
         """Return the ranges that the k-th member has seen."""
         return self._to_ranges(self._maxima.seen_by(k))
 
-    def process_round(self, said: Sequence[_Ranges]) -> None:
-        """Process one round. ``said`` holds the ranges of each of ``edges.outside``."""
+    def process_round(self, messages: Sequence[_Ranges]) -> None:
+        """Process one round. ``messages`` holds the ranges of each of ``edges.outside``."""
         self._maxima.process_round(
-            [np.append(self._no_range if ends is None else ends, (high, -low)) for ends, (high, low) in said]
+            [
+                np.append(self._no_range if ends is None else ends, (high, -low))
+                for ends, (high, low) in messages
+            ]
         )
 
     def finish(self) -> _Ranges:
@@ -221,13 +224,13 @@ class _VectorisedMixer:
         self._speaker = (edges.speaker[:, None] * width + np.arange(width)).ravel()
         self._divisors: Vector | None = None
 
-    def mix(self, mass: Matrix, said: Sequence[tuple[int, Vector]]) -> Matrix:
-        """Return the next matrix. ``said`` holds the degree and the mass of each of ``edges.outside``."""
+    def mix(self, mass: Matrix, messages: Sequence[tuple[int, Vector]]) -> Matrix:
+        """Return the next matrix. ``messages`` holds the degree and the mass of each of ``edges.outside``."""
         if self._divisors is None:
             edges = self._edges
-            others = edges.gather_sender_values(edges.sizes.astype(float), [degree for degree, _ in said])
+            others = edges.gather_sender_values(edges.sizes.astype(float), [degree for degree, _ in messages])
             self._divisors = (1.0 + np.maximum(edges.sizes[edges.owner], others)).repeat(self._width)
-        sent = np.append(mass, [row for _, row in said]) if said else mass
+        sent = np.append(mass, [row for _, row in messages]) if messages else mass
         mixed = mass.flatten()
         np.add.at(mixed, self._owner, (sent.take(self._speaker) - mass.take(self._owner)) / self._divisors)
         return mixed.reshape(mass.shape)

@@ -82,12 +82,12 @@ class VectorisedAveraging(abc.ABC):
         """Return whether a message from an agent outside this vectorised group is well-formed."""
 
     @abc.abstractmethod
-    def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
+    def process_round(self, messages: Sequence[Any], direct: DirectMessages) -> None:
         """Process one round's messages.
 
         Args:
-            said: the broadcasts of ``edges.outside``.
-            told: direct messages, by (member, outside sender).
+            messages: the broadcasts of ``edges.outside``.
+            direct: direct messages, by (member, outside sender).
         """
 
 
@@ -126,9 +126,11 @@ class VectorisedRatioConsensus(VectorisedAveraging):
     def accepts(self, body: object, src: AgentId) -> bool:
         return body is not None and ratio.is_running_sums_message(body, src)
 
-    def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
+    def process_round(self, messages: Sequence[Any], direct: DirectMessages) -> None:
         edges = self.edges
-        offered = np.append(self._offered, [complex(*body) for body in said]) if said else self._offered
+        offered = (
+            np.append(self._offered, [complex(*body) for body in messages]) if messages else self._offered
+        )
         read = offered.take(edges.speaker)
         received, self._read = read - self._read, read
         np.add.at(self._mass, edges.owner, received)
@@ -192,16 +194,16 @@ class VectorisedMetropolis(VectorisedAveraging):
     def accepts(self, body: object, src: AgentId) -> bool:
         return metropolis.is_degree(body, src) if self._weights is None else is_plausible_value(body)
 
-    def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
+    def process_round(self, messages: Sequence[Any], direct: DirectMessages) -> None:
         edges, current = self.edges, self.estimate
         if self._weights is None:
             degrees = edges.sizes.astype(np.float64)
             weights = 1.0 / (
-                1.0 + np.maximum(degrees[edges.owner], edges.gather_sender_values(degrees, said))
+                1.0 + np.maximum(degrees[edges.owner], edges.gather_sender_values(degrees, messages))
             )
             self.kind, self._weights = "metropolis", (1.0 - edges.sum(weights), weights)
             return
-        (self_weights, weights), others = self._weights, edges.gather_sender_values(current, said)
+        (self_weights, weights), others = self._weights, edges.gather_sender_values(current, messages)
         self.residual = edges.max(np.abs(others - current[edges.owner]))
         self.estimate = edges.sum_left_to_right(weights * others, self_weights * current)
         if self._squared is not None:
@@ -248,14 +250,18 @@ class VectorisedFlowUpdating(VectorisedAveraging):
     def accepts(self, body: object, src: AgentId) -> bool:
         return flow.is_flow_message(body, src)
 
-    def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
+    def process_round(self, messages: Sequence[Any], direct: DirectMessages) -> None:
         edges = self.edges
-        self._neighbour_averages = edges.gather_sender_values(self._average, [average for _, average in said])
+        self._neighbour_averages = edges.gather_sender_values(
+            self._average, [average for _, average in messages]
+        )
         if self.private:
             flows = -self._flows[self._back]
             for pair, e in self._crossing.items():
                 flows[e] = (
-                    -received_flow if is_plausible_value(received_flow := told.get(pair)) else self._flows[e]
+                    -received_flow
+                    if is_plausible_value(received_flow := direct.get(pair))
+                    else self._flows[e]
                 )
             self._flows = flows
         self.estimate = self._average

@@ -24,7 +24,7 @@ def split_into_islands(configs: Mapping[AgentId, AgentConfig]) -> Iterator[dict[
         for i in island:
             if not remaining:
                 break
-            reached = remaining.intersection((*configs[i].hears, *configs[i].heard_by))
+            reached = remaining.intersection((*configs[i].in_neighbours, *configs[i].out_neighbours))
             remaining -= reached
             island.extend(reached)
         yield {i: configs[i] for i in sorted(island)}
@@ -34,10 +34,10 @@ def number_directed_islands(configs: dict[AgentId, AgentConfig]) -> dict[AgentId
     """Return the configurations, with ``_places`` on each island that has a one-way edge."""
     numbered = {}
     for island in split_into_islands(configs):
-        if any(config.hears != config.heard_by for config in island.values()):
+        if any(config.in_neighbours != config.out_neighbours for config in island.values()):
             places = {i: place for place, i in enumerate(island)}
             for i, config in island.items():
-                numbered[i] = replace(config, _places={j: places[j] for j in (i, *config.heard_by)})
+                numbered[i] = replace(config, _places={j: places[j] for j in (i, *config.out_neighbours)})
     return configs | numbered
 
 

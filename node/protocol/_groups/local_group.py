@@ -57,10 +57,12 @@ class LocalAgentGroup:
         self._observe = observe
         self._result = result
         self._broadcasters = [
-            i for i, config in members.items() if any(j not in members for j in remove_world(config).heard_by)
+            i
+            for i, config in members.items()
+            if any(j not in members for j in remove_world(config).out_neighbours)
         ]
         for i, config in members.items():
-            for j in config.hears:
+            for j in config.in_neighbours:
                 if j not in members:
                     self.readers.setdefault(j, []).append(i)
         self.border = sorted(
@@ -101,7 +103,7 @@ class LocalAgentGroup:
                 self._result.rounds.setdefault(j, self.round)
                 continue
             if j not in outside:
-                is_heard = j in self._members[i].heard_by
+                is_heard = j in self._members[i].out_neighbours
                 raise ProtocolMisaligned(describe_early_return(self.round, [j], [i], hears_others=is_heard))
             kind, received[j] = outside[j]
             if kind != self.messages.kind:
@@ -112,7 +114,9 @@ class LocalAgentGroup:
     def _require_same_kind(self, sender: AgentId, kind: str) -> None:
         """Raise ProtocolMisaligned if a running member is in another protocol than this neighbour of its."""
         for i, say in self.says.items():
-            is_neighbour = sender in self._members[i].hears or sender in self._members[i].heard_by
+            is_neighbour = (
+                sender in self._members[i].in_neighbours or sender in self._members[i].out_neighbours
+            )
             if is_neighbour and kind != say.kind and ANY_KIND not in (kind, say.kind):
                 raise ProtocolMisaligned(
                     f"{format_round(i, self.round)}: neighbour {sender} sent kind {kind[:64]!r}, "
@@ -158,7 +162,9 @@ class UserFunctionGroup(LocalAgentGroup):
     ) -> None:
         super().__init__(members, block, observe, result)
         self._wire = wire
-        self._awaited |= {j: i for i in self._broadcasters for j in members[i].heard_by if j not in members}
+        self._awaited |= {
+            j: i for i in self._broadcasters for j in members[i].out_neighbours if j not in members
+        }
         world = find_world(next(iter(members.values())).rules)
         listeners = {i for j, readers in self.readers.items() if j != world for i in readers}
         self._only_listeners = sorted(listeners - {*self._broadcasters})

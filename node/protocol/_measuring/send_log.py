@@ -61,7 +61,9 @@ class SendLog:
         self._config = config
         self._links: AgentLinks | None = None
         self._has_found_links = False
-        self.receivers = frozenset((*config.heard_by, *config.hears) if config.free else config.heard_by)
+        self.receivers = frozenset(
+            (*config.out_neighbours, *config.in_neighbours) if config.free else config.out_neighbours
+        )
 
     def use_links(self, links: AgentLinks | None) -> None:
         """Share the agent's links. Otherwise the log builds its own at the first broadcast."""
@@ -150,8 +152,8 @@ def find_first_stray_message(stray_messages: Iterable[tuple[int, str] | None]) -
 def _describe_stray_message(config: AgentConfig, round_: int, receiver: AgentId) -> str:
     nodes = Nodes(config._nodes).by_id
     addressed = nodes.get(receiver, receiver)
-    listeners = [repr(nodes.get(j, j)) for j in config.heard_by[:_MAX_NAMED_NEIGHBOURS]]
-    if len(config.heard_by) > _MAX_NAMED_NEIGHBOURS:
+    listeners = [repr(nodes.get(j, j)) for j in config.out_neighbours[:_MAX_NAMED_NEIGHBOURS]]
+    if len(config.out_neighbours) > _MAX_NAMED_NEIGHBOURS:
         listeners.append("...")
     text = (
         f"in round {round_}, agent {config.agent} sent a message to {addressed!r:.80}, which does not listen "

@@ -49,8 +49,8 @@ def to_user_config(config: AgentConfig) -> AgentConfig:
     private, rules = config.private["value"], config.rules["rules"]
     return copy_config(
         config,
-        utility=unpack_input(private),
-        contract=unpack_input(rules),
+        private=unpack_input(private),
+        rules=unpack_input(rules),
         _wire_format=wire,
         # Where nothing is recorded, a long estimate needs no expected answer.
         _sends_long_estimates=sends_long_estimates(config.rules) or not config.record_every,

@@ -47,7 +47,12 @@ def list_returning_peers(configs: Mapping[AgentId, AgentConfig]) -> dict[AgentId
     """Return each agent's neighbours in either direction, or nothing if all must return together."""
     if not may_return_alone(next(iter(configs.values()))):
         return {}
-    return {i: x.hears if x.hears == x.heard_by else (*{*x.hears, *x.heard_by},) for i, x in configs.items()}
+    return {
+        i: x.in_neighbours
+        if x.in_neighbours == x.out_neighbours
+        else (*{*x.in_neighbours, *x.out_neighbours},)
+        for i, x in configs.items()
+    }
 
 
 class MessagesAfterReturns(Mapping[Any, Any]):

@@ -33,9 +33,15 @@ def find_world(rules: Mapping[str, Any]) -> AgentId | None:
 def add_world(configs: dict[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
     """Return the agents' configurations and the world's, which knows no private input."""
     agents = tuple(configs)
-    world = replace(configs[agents[0]], agent=WORLD, hears=agents, heard_by=agents, utility={"value": None})
+    world = replace(
+        configs[agents[0]], agent=WORLD, in_neighbours=agents, out_neighbours=agents, private={"value": None}
+    )
     linked = {
-        i: replace(x, hears=tuple(sorted((*x.hears, WORLD))), heard_by=tuple(sorted((*x.heard_by, WORLD))))
+        i: replace(
+            x,
+            in_neighbours=tuple(sorted((*x.in_neighbours, WORLD))),
+            out_neighbours=tuple(sorted((*x.out_neighbours, WORLD))),
+        )
         for i, x in configs.items()
     }
     return linked | {WORLD: world}
@@ -45,8 +51,10 @@ def remove_world(config: AgentConfig) -> AgentConfig:
     """Return an agent's configuration with only its neighbours in the graph."""
     if not find_world(config.rules):
         return config
-    hears, heard_by = (tuple(j for j in ids if j != WORLD) for ids in (config.hears, config.heard_by))
-    return replace(config, hears=hears, heard_by=heard_by)
+    in_neighbours, out_neighbours = (
+        tuple(j for j in ids if j != WORLD) for ids in (config.in_neighbours, config.out_neighbours)
+    )
+    return replace(config, in_neighbours=in_neighbours, out_neighbours=out_neighbours)
 
 
 @contextmanager

@@ -87,7 +87,7 @@ def unwrap_broadcast(kind: str, body: Any) -> tuple[str, Any]:
 
 
 def _require_running_senders(heard: Heard, diameter: int) -> None:
-    if isinstance(heard.said, MessagesAfterReturns):
+    if isinstance(heard.messages, MessagesAfterReturns):
         raise ValueError(
             f"a neighbour has already stopped, with diameter = {diameter}; expected all agents to call "
             "until_all_return with at least the graph's diameter"
@@ -123,4 +123,4 @@ def _unwrap_messages(heard: Heard, kind: str) -> Heard:
         their_kind, bodies[sender] = (kind, None) if type(wrapped) is int else wrapped
         if their_kind != kind:
             raise ProtocolMisaligned(f"agent {sender} sent the kind {their_kind!r}; expected {kind!r}")
-    return replace(heard, said=bodies)
+    return replace(heard, messages=bodies)

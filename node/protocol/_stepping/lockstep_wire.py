@@ -44,7 +44,7 @@ class LockstepWire:
         # A protocol function's messages are copied when it sends them, and again for each listener. One
         # decoding therefore serves all listeners.
         self._copies_messages = runs_user_function(first)
-        self._listener_counts = {i: len(remove_world(config).heard_by) for i, config in configs.items()}
+        self._listener_counts = {i: len(remove_world(config).out_neighbours) for i, config in configs.items()}
         self._world = find_world(first.rules)
         self._prefixes = {
             i: codec.Prefix(config.voice, i, 0, wire=self._format) for i, config in configs.items()
@@ -102,7 +102,9 @@ class LockstepWire:
     def decode_for_receiver(self, heard: Heard) -> None:
         """Give a receiver its own copy of each broadcast in ``mutable_payloads``."""
         payloads = self.mutable_payloads
-        heard.said = {j: _decode(payloads[j]) if j in payloads else body for j, body in heard.said.items()}
+        heard.messages = {
+            j: _decode(payloads[j]) if j in payloads else body for j, body in heard.messages.items()
+        }
 
     def _transmit_direct(
         self, sender: AgentId, round_: int, say: Say, safe_size: int

@@ -49,7 +49,7 @@ def describe_rejection(
     Raises:
         AgentError: if the validator raises.
     """
-    accepts = say.accepts_told if direct else say.accepts
+    accepts = say.accepts_direct if direct else say.accepts
     answer: object
     try:
         if accepts is None or (answer := accepts(body, sender)):
@@ -67,7 +67,7 @@ def word_rejection(
         return str(answer)
     if isinstance(answer, AgentError):
         raise answer  # it already names an agent
-    validator = f"{format_round(receiver, round_, kind)}: {'accepts_told' if direct else 'accepts'}"
+    validator = f"{format_round(receiver, round_, kind)}: {'accepts_direct' if direct else 'accepts'}"
     if is_settling(kind) and not direct and isinstance(body, tuple) and body:
         body = body[0]
     message = f"the message {format_body(body)} from {sender}"

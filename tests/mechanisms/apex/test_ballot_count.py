@@ -287,7 +287,7 @@ def test_a_scenario_counts_the_ballots_of_its_file_too():
     }
     Path("vote.json").write_text(json.dumps(scenario))
     loaded = load_scenario("vote.json")
-    assert [own["scores"] for own in loaded.utilities.values()] == [[5, 0], [5, 0], [0, 7]]
+    assert [private["scores"] for private in loaded.private.values()] == [[5, 0], [5, 0], [0, 7]]
     assert loaded.readings[0].startswith("t.csv: 2 rows read, 2 counted as 3 ballots")
 
 

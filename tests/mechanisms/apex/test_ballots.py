@@ -105,9 +105,9 @@ def test_voters_are_assigned_to_agents_and_sampled_if_too_many(tmp_path):
     with pytest.raises(ScenarioError, match=r"5 voters for 3 agents; expected topology.agents = 5"):
         scenario(tmp_path, "lunch.soc", "sample = false")
     loaded = scenario(tmp_path, "lunch.soc")
-    assert loaded.utilities == scenario(tmp_path, "lunch.soc", "sample = true").utilities
+    assert loaded.private == scenario(tmp_path, "lunch.soc", "sample = true").private
     assert "a sample of 3 of 5 voters" in loaded.notes[0]
-    assert {own["scores"][0] for own in loaded.utilities.values()} <= {1.0, 0.0}
+    assert {private["scores"][0] for private in loaded.private.values()} <= {1.0, 0.0}
     assert loaded.resolved()["environment"]["alternatives"] == ["Noodles", "Soup", "Salad", "Bread"]
     (tmp_path / "resolved.json").write_text(json.dumps(loaded.resolved()))
     assert load_scenario(tmp_path / "resolved.json").hash == loaded.hash
@@ -119,14 +119,14 @@ def test_rows_that_may_be_ranks_are_scores_only_if_the_scenario_says_so(tmp_path
     with pytest.raises(ScenarioError, match=r"ranks or scores; expected environment\.columns") as refusal:
         scenario(tmp_path, "t.csv")
     advice = str(refusal.value).partition("expected environment.")[2].partition(" if they")[0]
-    assert scenario(tmp_path, "t.csv", advice).utilities["a00"]["scores"] == [1.0, 2.0]
+    assert scenario(tmp_path, "t.csv", advice).private["a00"]["scores"] == [1.0, 2.0]
 
 
 def test_table_rows_are_assigned_by_name_or_distributed(tmp_path):
     (tmp_path / "named.csv").write_text("agent,Noodles,Soup\na01,1,2\na00,3,4\na02,5,6\n")
     (tmp_path / "plain.csv").write_text("Noodles,Soup\n1,2\n3,4\n5,6\n")
-    assert scenario(tmp_path, "named.csv").utilities["a00"]["scores"] == [3.0, 4.0]
-    assert scenario(tmp_path, "plain.csv").utilities["a00"]["scores"] == [1.0, 2.0]
+    assert scenario(tmp_path, "named.csv").private["a00"]["scores"] == [3.0, 4.0]
+    assert scenario(tmp_path, "plain.csv").private["a00"]["scores"] == [1.0, 2.0]
 
 
 @pytest.mark.parametrize(
@@ -178,7 +178,7 @@ def test_an_ambiguous_column_is_refused_until_columns_are_named(tmp_path, column
     (tmp_path / "form.csv").write_text(f"{column},x,y\n104,5,2\n311,4,1\n207,5,3\n")
     with pytest.raises(ScenarioError, match=f'column "{column}" may .*environment.columns'):
         scenario(tmp_path, "form.csv")
-    assert scenario(tmp_path, "form.csv", 'columns = ["y", "x"]').utilities["a01"]["scores"] == [1, 4]
+    assert scenario(tmp_path, "form.csv", 'columns = ["y", "x"]').private["a01"]["scores"] == [1, 4]
 
 
 def test_item_names_and_capacities_survive_the_resolved_scenario(tmp_path):
@@ -190,6 +190,6 @@ def test_item_names_and_capacities_survive_the_resolved_scenario(tmp_path):
     loaded = load_scenario(tmp_path / "shifts.toml")
     (tmp_path / "resolved.json").write_text(json.dumps(loaded.resolved()))
     again = load_scenario(tmp_path / "resolved.json")
-    assert (again.hash, again.rules, again.own) == (loaded.hash, loaded.rules, loaded.own)
+    assert (again.hash, again.rules, again.private) == (loaded.hash, loaded.rules, loaded.private)
     assert again.environment.legend(again.game()).names == {"item": ["Morning", "Evening"]}
     assert again.environment.optimum(again.game()) == {"a00": [1, 0], "a01": [1, 0], "a02": [0, 1]}

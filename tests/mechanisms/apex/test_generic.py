@@ -135,7 +135,7 @@ def test_budgeting_maximises_the_objective():
     loaded = load_scenario(BUDGETING)
     problem, inputs = (
         instantiate_mechanism(loaded.rules),
-        {i: own["value"] for i, own in loaded.private.items()},
+        {i: private["value"] for i, private in loaded.private.items()},
     )
     plans = [np.array(x) for x in itertools.product((0, 1), repeat=5) if np.dot(x, problem.costs) <= 100]
     for weights in np.random.default_rng(0).uniform(0, 0.05, (20, 4)):

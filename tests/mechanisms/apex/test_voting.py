@@ -43,7 +43,7 @@ def parts_of(graph, scores, **rules):
 
 def vote(parts, life=voting):
     return lockstep.run(
-        {i: life(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: life(p) for i, p in parts.items()}, {i: p.in_neighbours for i, p in parts.items()}
     ).results
 
 
@@ -137,24 +137,24 @@ def test_pipelined_voters_decide_in_every_message_round():
 
 
 def test_voter_resumed_from_a_snapshot_sends_the_same_messages():
-    parts = parts_of(nx.path_graph(4), SCORES[:4], rounds=40)
+    configs = parts_of(nx.path_graph(4), SCORES[:4], rounds=40)
     seen = []
 
     def observe(round_, says):
         seen.append(says)
 
-    lives = {i: voting(p) for i, p in parts.items()}
-    hears = {i: p.hears for i, p in parts.items()}
-    whole = lockstep.run(lives, hears, observe)
+    lives = {i: voting(p) for i, p in configs.items()}
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
+    whole = lockstep.run(lives, in_neighbours, observe)
     at = [k for k, says in enumerate(seen) if says["a01"].kind == "apex" and says["a01"].snapshot]
     assert len(at) >= 3
     begin = at[2]
-    again = {i: voting(p, seen[begin][i].snapshot) for i, p in parts.items()}
+    again = {i: voting(p, seen[begin][i].snapshot) for i, p in configs.items()}
     later = []
-    rest = lockstep.run(again, hears, lambda round_, says: later.append(says))
+    rest = lockstep.run(again, in_neighbours, lambda round_, says: later.append(says))
     assert rest.results == whole.results
     for before, after in zip(seen[begin:], later, strict=True):
-        for i in parts:
+        for i in configs:
             one, other = before[i], after[i]
             assert (one.body, one.to, one.kind, one.record) == (
                 other.body,
@@ -198,9 +198,9 @@ def test_indifferent_voter_pays_nothing_and_has_no_influence():
     assert with_one["a00"].allocation == without["a00"].allocation
 
 
-def sum_altering_voter(part, steps):
+def sum_altering_voter(config, steps):
     """Run a cheating voter that broadcasts altered vote totals but uses the correct totals itself."""
-    inner = voting(part)
+    inner = voting(config)
     say = next(inner)
     for step in itertools.count():
         body = say.body
@@ -216,12 +216,12 @@ def sum_altering_voter(part, steps):
 @pytest.mark.extended(but=["graph2"])
 @pytest.mark.parametrize("graph", [nx.cycle_graph(5), nx.path_graph(5), nx.star_graph(4)])
 def test_agent_that_alters_a_broadcast_sum_is_named_by_everybody(graph):
-    parts = parts_of(graph, SCORES)
+    configs = parts_of(graph, SCORES)
 
-    def life(part):
-        return sum_altering_voter(part, range(60, 80)) if part.agent == "a01" else voting(part)
+    def life(config):
+        return sum_altering_voter(config, range(60, 80)) if config.agent == "a01" else voting(config)
 
-    results = vote(parts, life)
+    results = vote(configs, life)
     alarms = {result.alarm for result in results.values()}
     assert len(alarms) == 1
     round_, kind, who, witness = alarms.pop()
@@ -230,9 +230,9 @@ def test_agent_that_alters_a_broadcast_sum_is_named_by_everybody(graph):
     assert not any(result.satisfied for result in results.values())
 
 
-def equivocating_voter(part, steps, trusting):
+def equivocating_voter(config, steps, trusting):
     """Run a cheating voter that sends altered vote totals to one neighbour and correct ones to the others."""
-    inner = voting(part)
+    inner = voting(config)
     say = next(inner)
     for step in itertools.count():
         body = say.body
@@ -251,23 +251,24 @@ def test_equivocating_agent_is_named_although_it_accuses_another():
 
     On a ring of five, a01 sends different vote totals to a02 and a00. It then accuses a02 of altering them.
     """
-    parts = parts_of(nx.cycle_graph(5), SCORES)
+    configs = parts_of(nx.cycle_graph(5), SCORES)
     lives = {
-        i: voting(p) if i != "a01" else equivocating_voter(p, range(60, 80), "a02") for i, p in parts.items()
+        i: voting(p) if i != "a01" else equivocating_voter(p, range(60, 80), "a02")
+        for i, p in configs.items()
     }
     says, results = {i: next(life) for i, life in lives.items()}, {}
     while not results:
         later = {}
         for i, life in lives.items():
-            said, told = {}, {}
-            for j in parts[i].hears:
+            said, direct = {}, {}
+            for j in configs[i].in_neighbours:
                 to = dict(says[j].to)
                 victim, bent = to.pop("", (None, None))
                 said[j] = bent if victim == i else says[j].body
                 if i in to:
-                    told[j] = to[i]
+                    direct[j] = to[i]
             try:
-                later[i] = life.send(Heard(said, told))
+                later[i] = life.send(Heard(said, direct))
             except StopIteration as stop:
                 results[i] = stop.value
         says = later

@@ -142,7 +142,7 @@ def test_a_scenario_reads_devices_from_a_table(table, tmp_path):
         environment = { kind = "convex", periods = 2, limits.cable.upper = 9 }
         utilities.file = "devices.csv"
     """)
-    assert {i: own["device"] for i, own in scenario_from_arguments("street.toml").utilities.items()} == {
+    assert {i: own["device"] for i, own in scenario_from_arguments("street.toml").private.items()} == {
         "car": {"device": "vehicle", "energy": 8, "power": 7.5},
         "house": {"device": "load", "power": [4, 1]},
     }
@@ -150,18 +150,18 @@ def test_a_scenario_reads_devices_from_a_table(table, tmp_path):
 
 def test_oversized_bids_select_admm():
     environment = instances.fleet(2, 96) | {"limits": {f"l{k}": {"upper": 9} for k in range(8)}}
-    assert scenario_from_arguments(instances.scenario(environment)).utilities["ev00"]["rule"] == "admm"
+    assert scenario_from_arguments(instances.scenario(environment)).private["ev00"]["rule"] == "admm"
     with pytest.raises(ScenarioError, match="a message holds"):
         scenario_from_arguments(instances.scenario(environment, "newton"))
 
 
 def test_a_frame_may_mix_devices():
     street = scenario_from_arguments("convex-street-3")
-    frame = pd.DataFrame([{"agent": i, **own["device"]} for i, own in street.utilities.items()])
+    frame = pd.DataFrame([{"agent": i, **private["device"]} for i, private in street.private.items()])
     environment = street.spec.environment.model_dump(exclude={"agents"}, exclude_none=True)
     assert (
         scenario_from_arguments(
             [("car", "house"), ("house", "van")], utilities=frame, environment=environment
-        ).utilities
-        == street.utilities
+        ).private
+        == street.private
     )

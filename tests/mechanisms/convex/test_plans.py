@@ -318,7 +318,7 @@ def test_bad_input_is_named(overrides, message):
 
 
 def test_a_stored_utility_passes_only_as_this_or_the_last_version_found_it(tmp_path):
-    result, private = run(out="run"), load_scenario(STREET).utilities
+    result, private = run(out="run"), load_scenario(STREET).private
     path = tmp_path / "run" / "result.json"
     stored = json.loads(path.read_text())
     solved = {

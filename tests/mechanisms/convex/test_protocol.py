@@ -80,7 +80,7 @@ def test_the_largest_bid_that_newton_accepts_fits_into_a_message():
         environment = instances.fleet(2, periods) | {"limits": {f"l{k}": {"upper": 9} for k in range(7)}}
         return scenario_from_arguments(instances.scenario(environment, stopping={"max_rounds": 1}))
 
-    assert [problem(periods).utilities["ev00"]["rule"] for periods in (95, 96)] == ["newton", "admm"]
+    assert [problem(periods).private["ev00"]["rule"] for periods in (95, 96)] == ["newton", "admm"]
     longest = max(len(sent[0]) for round_ in trace(problem(95))[1] for sent in round_.values())
     assert 0.95 * codec.SIZE_LIMIT < longest < codec.SIZE_LIMIT - 1024
 
@@ -97,8 +97,8 @@ def test_agents_agree_although_their_arithmetic_differs(rule, monkeypatch):
 def test_only_its_parent_sees_the_use_of_a_leaf():
     configs, sent = scenario_from_arguments(STREET).game().parts("test"), []
     protocols = {i: agent.clearing(config) for i, config in configs.items()}
-    hears = {i: config.in_neighbours for i, config in configs.items()}
-    results = lockstep.run(protocols, hears, lambda round_, says: sent.append(says["van"])).results
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    results = lockstep.run(protocols, in_neighbours, lambda round_, says: sent.append(says["van"])).results
     waves = [say for say in sent if say.kind == "wave"]
     assert all(say.body is None and set(say.to) <= {"house"} for say in waves)
     # The last wave looks for prices that are not unique. The one before it carries the final bid.

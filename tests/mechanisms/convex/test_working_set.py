@@ -157,7 +157,7 @@ class TestTheFallback:
 
 
 def uses_working_set(loaded):
-    (choice,) = {own.get("working_set", False) for own in loaded.private.values()}
+    (choice,) = {private.get("working_set", False) for private in loaded.private.values()}
     return choice
 
 

@@ -42,8 +42,8 @@ def parts(contract, types=(1, 1), seed=0):
     }
 
 
-def played(told, protocol=play):
-    return lockstep.run({i: protocol(part) for i, part in told.items()}, PATH)
+def played(configs, protocol=play):
+    return lockstep.run({i: protocol(config) for i, config in configs.items()}, PATH)
 
 
 def test_all_hold_the_same_public_beliefs_bit_for_bit():
@@ -69,9 +69,9 @@ def test_mean_payoffs_match_the_equilibrium_values():
     rng, found = np.random.default_rng(1), {0: [], 1: []}
     for seed in range(120):
         mine, theirs = int(rng.random() >= 0.3), int(rng.random() >= 0.4)
-        told = parts(contract, (mine, theirs), seed)
-        results = played(told).results
-        game = Game(contract, {i: part.utility for i, part in told.items()}, None)
+        configs = parts(contract, (mine, theirs), seed)
+        results = played(configs).results
+        game = Game(contract, {i: config.private for i, config in configs.items()}, None)
         found[mine].append(discounted_rewards(game, {i: results[i].allocation for i in "ab"})["a"])
     for kind, worth in found.items():
         error = np.std(worth) / math.sqrt(len(worth))
@@ -79,7 +79,7 @@ def test_mean_payoffs_match_the_equilibrium_values():
 
 
 def test_agent_resumed_from_a_snapshot_sends_the_same_messages():
-    told = parts(rules(0.9, stages=3, prior=0.33))
+    configs = parts(rules(0.9, stages=3, prior=0.33))
     heard, snapshots = {i: [] for i in PATH}, {}
 
     def observe(round_, says):
@@ -88,10 +88,10 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages():
             if say.snapshot is not None:
                 snapshots[i] = (round_, say.snapshot, say.body)
 
-    protocols = {i: play(part) for i, part in told.items()}
+    protocols = {i: play(config) for i, config in configs.items()}
     results = lockstep.run(protocols, PATH, observe).results
     for i, (round_, snapshot, said) in snapshots.items():
-        again = play(told[i], snapshot)
+        again = play(configs[i], snapshot)
         assert next(again).body == said
         *before, last = heard[i][round_:]
         for words in before:
@@ -102,21 +102,21 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages():
 
 
 def test_table_that_is_not_an_equilibrium_is_rejected():
-    told = parts(rules(0.5, stages=2))
+    configs = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
     # Agent a solves the game and sends the equilibrium to the other agents. Give it wrong costs, so that it
     # sends a wrong equilibrium.
-    told["a"] = replace(told["a"], contract=other)
+    configs["a"] = replace(configs["a"], rules=other)
     with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ away from those of the prescriptions"):
-        played({i: told[i] for i in ("w", "b", "a")})
+        played({i: configs[i] for i in ("w", "b", "a")})
 
 
 def test_agent_with_different_beliefs_is_named():
-    told = parts(rules(0.5, stages=2, prior=0.5, priors={"a": 0.3}))
-    told["b"] = replace(told["b"], contract=rules(0.5, stages=2, prior=0.5, priors={"a": 0.4}))
+    configs = parts(rules(0.5, stages=2, prior=0.5, priors={"a": 0.3}))
+    configs["b"] = replace(configs["b"], rules=rules(0.5, stages=2, prior=0.5, priors={"a": 0.4}))
     with pytest.raises(ValueError, match=r"stage 1: the public beliefs of agent b have the fingerprint"):
-        played(told)
+        played(configs)
 
 
 @pytest.mark.extended("takes over a quarter of a second")
@@ -129,17 +129,18 @@ def test_inexact_equilibrium_ends_the_game_unless_allowed():
 
 
 def test_one_player_alone_has_no_game():
-    told = parts(rules(0.5, stages=1, players=("a", "x")))
+    configs = parts(rules(0.5, stages=1, players=("a", "x")))
     with pytest.raises(ComponentTooSmall, match="1 of the players left"):
-        played(told)
+        played(configs)
 
 
 def test_beliefs_about_a_deviator_follow_its_actions():
-    told = parts(rules(0.0, stages=2, prior=0.5))
-    honest = played(told).results["a"]
+    configs = parts(rules(0.0, stages=2, prior=0.5))
+    honest = played(configs).results["a"]
     assert honest.actions[0] == (1, 1)
     lying = played(
-        told, lambda part: acting(part, None, TakeFirstAction(1.0)) if part.agent == "a" else play(part)
+        configs,
+        lambda config: acting(config, None, TakeFirstAction(1.0)) if config.agent == "a" else play(config),
     )
     assert lying.results["a"].actions[0] == (0, 1)
     # Agent a did not contribute, so all agents infer that its cost is high.
@@ -190,8 +191,8 @@ def test_only_a_finite_game_may_be_undiscounted():
 @pytest.mark.extended("draws figures")
 def test_deviator_is_evaluated_with_changing_types_and_no_planner(tmp_path):
     out = tmp_path / "lies"
-    told = ["deviate", "run-or-rest-path-4", "--agent", "a00", "--strategy", "last-action", "--size", "1"]
-    assert main([*told, "--quiet", "--out", str(out)]) == 0
+    configs = ["deviate", "run-or-rest-path-4", "--agent", "a00", "--strategy", "last-action", "--size", "1"]
+    assert main([*configs, "--quiet", "--out", str(out)]) == 0
     report = json.loads((out / "deviation.json").read_text())
     assert report["optimal_welfare"] is None
     assert all(point["held"]["a00"] <= 1e-6 for point in report["points"])
@@ -202,7 +203,7 @@ def test_resolved_scenario_round_trips(tmp_path):
         first = load_scenario(name, ["seed=9"])
         (tmp_path / "again.json").write_text(json.dumps(first.resolved()))
         again = load_scenario(tmp_path / "again.json")
-        assert (again.hash, again.utilities) == (first.hash, first.utilities)
+        assert (again.hash, again.private) == (first.hash, first.private)
 
 
 def test_mechanism_passes_the_conformance_checks():

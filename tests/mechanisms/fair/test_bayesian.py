@@ -282,13 +282,13 @@ def test_tax_table_is_equivalent_to_a_named_tax_rule():
 
 
 def test_agent_with_a_wrong_solution_is_named_by_all(monkeypatch):
-    parts = load_scenario("fair-weather-9").parts("r")
+    configs = load_scenario("fair-weather-9").parts("r")
     monkeypatch.setattr(
         correlated_taxes, "solve_tax_table", lambda s, b, n: (0.0,) * len(correlated_taxes.tax_indices(2, n))
     )
-    protocols = {i: sharing(part) for i, part in parts.items()}
+    protocols = {i: sharing(config) for i, config in configs.items()}
     with pytest.raises(InvalidTaxTable, match="agent a00 solved for taxes under which a misreport pays"):
-        lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
+        lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()})
 
 
 def test_misreport_does_not_pay_in_expectation(tmp_path):
@@ -305,12 +305,12 @@ def test_misreport_does_not_pay_in_expectation(tmp_path):
         """Return the payoff of a00 when its type is ``types[0]`` and it reports ``said``."""
         given_ = ", ".join(f"a0{k} = {theta}" for k, theta in enumerate((said, *types[1:])))
         scenario = load_scenario(path, [f"environment.values={{{given_}}}"])
-        parts = scenario.parts("r")
+        configs = scenario.parts("r")
         ended = lockstep.run(
-            {i: sharing(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+            {i: sharing(p) for i, p in configs.items()}, {i: p.in_neighbours for i, p in configs.items()}
         )
         mine = ended.results["a00"]
-        own = {**scenario.utilities["a00"], "theta": types[0]}
+        own = {**scenario.private["a00"], "theta": types[0]}
         return scenario.environment.value(own, mine.allocation) - mine.tax
 
     chance = {1.0: 0.3, 2.0: 0.7}

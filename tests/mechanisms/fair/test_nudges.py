@@ -65,18 +65,20 @@ def test_quantised_auxiliary_messages_bring_back_bad_equilibria(tax, most, steps
 
 def played(*overrides):
     scenario = load_scenario("fair-nudges-6", overrides)
-    parts = scenario.parts("r")
-    found = lockstep.run({i: sharing(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
+    configs = scenario.parts("r")
+    found = lockstep.run(
+        {i: sharing(p) for i, p in configs.items()}, {i: p.in_neighbours for i, p in configs.items()}
+    )
     return scenario, dict(found.results.items())
 
 
 def test_agent_that_asks_for_more_compensates_the_others():
     scenario = load_scenario("fair-nudges-6")
     kind = scenario.family.deviations.strategies["nudge"]
-    parts = scenario.parts("r")
+    configs = scenario.parts("r")
     for size in (0.5, 1.0):
-        protocols = {i: sharing(p, None, kind(size) if i == "a01" else None) for i, p in parts.items()}
-        found = lockstep.run(protocols, {i: p.hears for i, p in parts.items()}).results
+        protocols = {i: sharing(p, None, kind(size) if i == "a01" else None) for i, p in configs.items()}
+        found = lockstep.run(protocols, {i: p.in_neighbours for i, p in configs.items()}).results
         honest = played()[1]
         assert found["a01"].allocation[0] == pytest.approx(honest["a01"].allocation[0] + size * 0.005)
         assert math.fsum(r.tax for r in found.values()) == pytest.approx(0.0, abs=1e-9)
@@ -110,9 +112,9 @@ def test_agent_that_exceeds_its_allowed_request_is_named():
     scenario = load_scenario("fair-nudges-6")
     greedy = scenario.family.deviations.strategies["nudge"](1.0)
     greedy.size = 2.0
-    parts = scenario.parts("r")
-    protocols = {i: sharing(p, None, greedy if i == "a01" else None) for i, p in parts.items()}
+    configs = scenario.parts("r")
+    protocols = {i: sharing(p, None, greedy if i == "a01" else None) for i, p in configs.items()}
     with pytest.raises(
         BrokenTypeCommitment, match=r"agent a01 committed to \(., 0\.01\), .*a nudge of at most 0\.005"
     ):
-        lockstep.run(protocols, {i: p.hears for i, p in parts.items()})
+        lockstep.run(protocols, {i: p.in_neighbours for i, p in configs.items()})

@@ -88,8 +88,8 @@ def test_resolved_scenario_round_trips(tmp_path):
     first = loaded(tmp_path, "environment.counts=[3, 2]", "seed=7")
     (tmp_path / "again.json").write_text(json.dumps(first.resolved()))
     again = load_scenario(tmp_path / "again.json")
-    assert (again.hash, again.utilities) == (first.hash, first.utilities)
-    assert sorted(own["theta"] for own in again.utilities.values()) == [0.5, 0.5, 0.5, 1.0, 1.0]
+    assert (again.hash, again.private) == (first.hash, first.private)
+    assert sorted(private["theta"] for private in again.private.values()) == [0.5, 0.5, 0.5, 1.0, 1.0]
 
 
 def test_no_misreport_pays_for_any_types_of_the_others(tmp_path):
@@ -100,19 +100,19 @@ def test_no_misreport_pays_for_any_types_of_the_others(tmp_path):
             tmp_path, f"environment.values={{{given}}}", "mechanism.eps=0.3", 'mechanism.taxes="strict"'
         )
         found = lockstep.run(
-            {i: sharing(part) for i, part in scenario.parts("r").items()},
+            {i: sharing(config) for i, config in scenario.parts("r").items()},
             {i: sorted(scenario.graph.successors(i)) for i in scenario.agents},
         )
         results = {i: asdict(result) for i, result in found.results.items()}
         held = scenario.family.deviations.unilateral_payoffs(scenario.game(), results, scenario.agents)
         for i, paid in held.items():
-            own = scenario.utilities[i]["kind"]
+            own = scenario.private[i]["kind"]
             assert paid(1 - own, 0) < paid(own, 0)
 
 
 def test_revealing_another_type_than_committed_ends_the_run_everywhere(tmp_path):
-    parts = loaded(tmp_path).parts("r")
-    protocols = {i: sharing(part) for i, part in parts.items()}
+    configs = loaded(tmp_path).parts("r")
+    protocols = {i: sharing(config) for i, config in configs.items()}
     says = {i: next(p) for i, p in protocols.items()}
     ended = {}
     while not ended:
@@ -122,7 +122,7 @@ def test_revealing_another_type_than_committed_ends_the_run_everywhere(tmp_path)
             said["a00"] = ("a00", nonce, 1 - kind)
         for i, protocol in protocols.items():
             try:
-                says[i] = protocol.send(Heard({j: said[j] for j in parts[i].hears}))
+                says[i] = protocol.send(Heard({j: said[j] for j in configs[i].in_neighbours}))
             except BrokenTypeCommitment as error:
                 ended[i] = str(error)
             except StopIteration:
@@ -139,7 +139,7 @@ def test_random_faults_do_not_change_the_result(topology):
         instance = instances.build_instance(topology, name, number)
         assert instance.reference_run().broken == []
         net = Network(
-            instance.parts,
+            instance.configs,
             instance.protocol,
             seed=number,
             fate=lambda rng, src, dst, topic, now: () if rng.random() < 0.2 else (rng.uniform(0.0, 0.05),),
@@ -150,19 +150,21 @@ def test_random_faults_do_not_change_the_result(topology):
 def test_remaining_agents_recompute_their_shares(tmp_path):
     """After a household leaves, the others restart and share the full capacity."""
     scenario = loaded(tmp_path, "topology.agents=6")
-    parts = scenario.parts("r")
+    configs = scenario.parts("r")
     gone = random.Random(1).choice(scenario.agents)
     left = [i for i in scenario.agents if i != gone]
     rest = nx.DiGraph(scenario.graph).subgraph(left)
     smaller = {
         i: replace(
-            part, hears=tuple(sorted(rest.successors(i))), heard_by=tuple(sorted(rest.predecessors(i)))
+            config,
+            in_neighbours=tuple(sorted(rest.successors(i))),
+            out_neighbours=tuple(sorted(rest.predecessors(i))),
         )
-        for i, part in parts.items()
+        for i, config in configs.items()
         if i != gone
     }
     found = lockstep.run(
-        {i: sharing(p) for i, p in smaller.items()}, {i: p.hears for i, p in smaller.items()}
+        {i: sharing(p) for i, p in smaller.items()}, {i: p.in_neighbours for i, p in smaller.items()}
     )
     assert {sum(r.counts) for r in found.results.values()} == {5}
     assert sum(r.allocation[0] for r in found.results.values()) == pytest.approx(1.0)

@@ -47,14 +47,16 @@ def play(seed: int, mechanism: str) -> tuple[int, float, int]:
         path = Path(folder) / "drawn.json"
         path.write_text(json.dumps(draw_scenario(seed, mechanism)))
         loaded = load_scenario(path)
-    parts, own = loaded.parts("check"), loaded.game().own
-    best = build_welfare_problem(loaded.contract(), own).optimum().allocation
-    hears = {i: part.hears for i, part in parts.items()}
-    ended = lockstep.run({i: PROTOCOLS[mechanism](part) for i, part in parts.items()}, hears).results
+    configs, own = loaded.parts("check"), loaded.game().private
+    best = build_welfare_problem(loaded.rules, own).optimum().allocation
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    ended = lockstep.run(
+        {i: PROTOCOLS[mechanism](config) for i, config in configs.items()}, in_neighbours
+    ).results
     off = max(float(np.abs(np.array(a.allocation) - best[i]).max()) for i, a in ended.items())
     rounds = next(iter(ended.values())).play_rounds
     return (
         rounds,
-        off / allocation_error_scale(loaded.contract(), len(own)),
+        off / allocation_error_scale(loaded.rules, len(own)),
         min(count_interior_shares(own, best)),
     )

@@ -7,7 +7,7 @@ import math
 import numpy as np
 
 from tests.mechanisms.goods.literal import EXACT, Literal, LiteralPublic
-from tests.node.instances import forms, hears, routes, thesis
+from tests.node.instances import forms, in_neighbours, routes, thesis
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.goods._protocol.public_goods import PublicGoods
 from vicinal.node.utilities import build
@@ -30,14 +30,16 @@ class Setting:
         n = len(self.agents)
         self.utilities = thesis(graph, seed, goods) if separable else forms(graph, seed, goods, 0.5, 12.0)
         self.c = CAPACITIES[:goods] if kind == "private" else [0.0] * goods
-        self.routes, self.hears = routes(graph), hears(graph)
+        self.routes, self.in_neighbours = routes(graph), in_neighbours(graph)
         if kind == "private":
             # Choose the mechanism's price scale delta so that the best-response map is a contraction. For n
             # agents this requires delta > n * a / 2, where a is the largest inverse curvature of any utility.
             largest = float((-1 / (2 * self.utilities.theta)).max()) if separable else 2.0
             self.delta = 1.02 * n * largest / 2
             self.contracts = {
-                i: PrivateGoods(self.routes[i], self.hears[i], self.utility(i), self.c, xi, self.delta)
+                i: PrivateGoods(
+                    self.routes[i], self.in_neighbours[i], self.utility(i), self.c, xi, self.delta
+                )
                 for i in self.agents
             }
             self.literal, self.exact = (
@@ -46,7 +48,7 @@ class Setting:
         else:
             self.delta = 1.02 * 25.0 / (2 * n)
             self.contracts = {
-                i: PublicGoods(self.routes[i], self.hears[i], self.utility(i), goods, xi, self.delta)
+                i: PublicGoods(self.routes[i], self.in_neighbours[i], self.utility(i), goods, xi, self.delta)
                 for i in self.agents
             }
             self.literal, self.exact = (
@@ -61,7 +63,7 @@ class Setting:
         return {i: rng.normal(0, size, (len(self.agents) + 1, self.goods)) for i in self.agents}
 
     def view(self, i, messages):
-        return self.contracts[i].view({j: messages[j] for j in self.hears[i]})
+        return self.contracts[i].view({j: messages[j] for j in self.in_neighbours[i]})
 
     def respond(self, i, messages):
         return self.contracts[i].best_response(self.view(i, messages))

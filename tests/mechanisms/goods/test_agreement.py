@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.goods.test_norms import literal_row
-from tests.node.instances import ETA, GRAPHS, forms, hears, random_graph, routes, step, thesis, tree
+from tests.node.instances import ETA, GRAPHS, forms, in_neighbours, random_graph, routes, step, thesis, tree
 from vicinal.mechanisms.goods._protocol import private_contraction, public_contraction
 from vicinal.mechanisms.goods._protocol.parameters import agree_on_parameters, compute_parameters_centrally
 from vicinal.mechanisms.goods._protocol.private_contraction import (
@@ -32,7 +32,7 @@ def agreeing(graph, rules, utilities):
 
 
 def certificates(graph, rules, utilities):
-    return run(agreeing(graph, rules, utilities), hears(graph)).results
+    return run(agreeing(graph, rules, utilities), in_neighbours(graph)).results
 
 
 def rules_of(mechanism, parameters="tuned", **more):
@@ -102,7 +102,10 @@ def test_one_utility_whose_goods_interact_makes_the_norm_the_block_norm_for_all(
 def test_single_good_is_separable_without_an_extra_exchange():
     graph = tree(7)
     rounds = [
-        run(agreeing(graph, rules_of("private-goods"), utilities_of(thesis(graph, 1, goods))), hears(graph))
+        run(
+            agreeing(graph, rules_of("private-goods"), utilities_of(thesis(graph, 1, goods))),
+            in_neighbours(graph),
+        )
         for goods in (1, 2)
     ]
     diameter = routes(graph)["n00"].diameter
@@ -115,7 +118,7 @@ def test_all_refuse_in_the_same_round_if_one_condition_number_is_too_large_for_t
     utilities = utilities_of(forms(graph, 1, 2, 0.7, 1.4))
     utilities["n03"] = utilities_of(forms(graph, 1, 2, 0.1, 0.1 * n))["n03"]
     rules = rules_of("private-goods")
-    log = step(agreeing(graph, rules, utilities), hears(graph), sorted(graph))
+    log = step(agreeing(graph, rules, utilities), in_neighbours(graph), sorted(graph))
     assert not log.results
     assert sorted(log.failed) == sorted(graph)
     assert len({k for k, _ in log.failed.values()}) == 1
@@ -183,7 +186,7 @@ def test_proof_procedure_terminates_for_any_eta():
     """
     graph = tree(7)
     rules = {"mechanism": "public-goods", "parameters": "proof", "eta": 1e10}
-    log = step(agreeing(graph, rules, utilities_of(thesis(graph, 0))), hears(graph), sorted(graph))
+    log = step(agreeing(graph, rules, utilities_of(thesis(graph, 0))), in_neighbours(graph), sorted(graph))
     assert {type(error) for _, error in log.failed.values()} == {NoConvergenceGuarantee}
     assert len({k for k, _ in log.failed.values()}) == 1
 

@@ -3,7 +3,7 @@ optimum and with an independent NumPy simulation.
 """
 
 import math
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 import numpy as np
 import pytest
@@ -13,7 +13,7 @@ from tests.node.instances import (
     ETA,
     erdos_renyi,
     forms,
-    hears,
+    in_neighbours,
     one_way_ring,
     parts,
     random_graph,
@@ -56,7 +56,7 @@ def rules(capacities=(40.0,), parameters="tuned", tolerance=1e-3, scale=None, et
 
 def allocated(graph, utilities, contract, order=None):
     agents = sorted(graph) if order is None else order
-    all_parts, listens = parts(graph, utilities, contract), hears(graph)
+    all_parts, listens = parts(graph, utilities, contract), in_neighbours(graph)
     return run({i: allocate(all_parts[i]) for i in agents}, {i: listens[i] for i in agents})
 
 
@@ -368,7 +368,7 @@ def test_prices_and_taxes_are_those_of_the_optimum():
 def test_all_agents_leave_in_the_same_round():
     graph = random_graph(8, 3, directed=True)
     all_parts = parts(graph, thesis(graph, 1), rules())
-    log = step({i: allocate(all_parts[i]) for i in graph}, hears(graph), sorted(graph), rounds=5000)
+    log = step({i: allocate(all_parts[i]) for i in graph}, in_neighbours(graph), sorted(graph), rounds=5000)
     assert len(set(log.left.values())) == 1
     assert len(log.left) == len(graph)
     assert len({say.kind for says in log.said.values() for say in says[-1:]}) == 1
@@ -387,7 +387,9 @@ def test_order_of_stepping_changes_no_bit(graph):
         # Comparing reprs is bit-exact. Unlike ==, it distinguishes 0.0 from -0.0.
         assert {i: repr(r) for i, r in other.results.items()} == {i: repr(r) for i, r in one.results.items()}
     all_parts = parts(graph, utilities, contract)
-    by_hand = step({i: allocate(all_parts[i]) for i in agents}, hears(graph), agents[::-1], rounds=5000)
+    by_hand = step(
+        {i: allocate(all_parts[i]) for i in agents}, in_neighbours(graph), agents[::-1], rounds=5000
+    )
     assert by_hand.results == dict(one.results)
     assert set(by_hand.left.values()) == {one.rounds}
 
@@ -425,7 +427,7 @@ def test_best_response_messages_have_the_specified_size():
     """Test that every best-response message has exactly (N+1) K numbers, for N agents and K goods."""
     graph, goods = ring(5), 2
     all_parts = parts(graph, thesis(graph, 1, goods), rules(capacities=(5.0, 6.0)))
-    log = step({i: allocate(all_parts[i]) for i in graph}, hears(graph), sorted(graph), rounds=5000)
+    log = step({i: allocate(all_parts[i]) for i in graph}, in_neighbours(graph), sorted(graph), rounds=5000)
     for says in log.said.values():
         arrays = [a for say in says for a in arrays_in(say.body)]
         assert {a.shape for a in arrays} == {(6, 2)}
@@ -444,7 +446,7 @@ def test_utilities_are_not_in_any_message():
     utilities = thesis(graph, 1)
     private = {float(v) for v in np.concatenate([utilities.theta.ravel(), utilities.sigma.ravel()])}
     all_parts = parts(graph, utilities, rules())
-    log = step({i: allocate(all_parts[i]) for i in graph}, hears(graph), sorted(graph), rounds=5000)
+    log = step({i: allocate(all_parts[i]) for i in graph}, in_neighbours(graph), sorted(graph), rounds=5000)
     said = {v for says in log.said.values() for say in says for v in floats_in(say.body)}
     assert said
     assert not said & private
@@ -460,7 +462,7 @@ def floats_in(body):
 
 def test_every_round_has_a_validator_that_accepts_the_sent_messages():
     graph = ring(5)
-    all_parts, listens = parts(graph, thesis(graph, 1), rules()), hears(graph)
+    all_parts, listens = parts(graph, thesis(graph, 1), rules()), in_neighbours(graph)
     protocols = {i: allocate(all_parts[i]) for i in graph}
     now = {i: next(g) for i, g in protocols.items()}
     kinds = set()
@@ -503,7 +505,7 @@ def test_unknown_rule_is_named(key, value):
 def test_unknown_utility_is_named():
     contract = rules()
     all_parts = parts(SMALL, thesis(SMALL, 0), contract)
-    strange = type(all_parts["n00"])(**{**all_parts["n00"].as_dict(), "utility": {"family": "cubist"}})
+    strange = replace(all_parts["n00"], private={"family": "cubist"})
     with pytest.raises(ValueError, match="cubist"):
         next(allocate(strange))
 

@@ -9,7 +9,16 @@ import pytest
 
 from benchmarks.lossy import Lossy
 from tests.harness.network import Network
-from tests.node.instances import erdos_renyi, hears, named, one_way_ring, parts, random_graph, thesis, tree
+from tests.node.instances import (
+    erdos_renyi,
+    in_neighbours,
+    named,
+    one_way_ring,
+    parts,
+    random_graph,
+    thesis,
+    tree,
+)
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.interface.contract import Outcome
 from vicinal.mechanisms.game.play import ConvergenceTest, PlayResult
@@ -38,8 +47,8 @@ class Affine:
     def accepts(self, body, src):
         return type(body) is np.ndarray and body.shape == (1, 1)
 
-    def view(self, said):
-        return sum(self.weights[j] * float(said[j][0, 0]) for j in self.weights)
+    def view(self, messages):
+        return sum(self.weights[j] * float(messages[j][0, 0]) for j in self.weights)
 
     def best_response(self, view):
         return np.array([[self.shift + view]])
@@ -63,9 +72,9 @@ class Affines:
 
     def __init__(self, graph, seed, factor, aligned=False):
         rng = random.Random(seed)
-        self.hears, self.factor = hears(graph), factor
+        self.in_neighbours, self.factor = in_neighbours(graph), factor
         self.contracts = {}
-        for i, neighbours in self.hears.items():
+        for i, neighbours in self.in_neighbours.items():
             raw = {j: 1.0 if aligned else rng.uniform(-1.0, 1.0) for j in neighbours}
             size = sum(map(abs, raw.values())) or 1.0
             weights = {j: factor * w / size for j, w in raw.items()}
@@ -84,8 +93,8 @@ class Affines:
     def play(self, i, extra, make):
         game = LocalGame(self.contracts[i], ConvergenceTest(THRESHOLD), {})
         return together(
-            lambda r: make(game, len(self.hears[i]), None, r),
-            lambda r: in_rounds(lambda q: counters(extra, q), self.hears[i], throughout, r),
+            lambda r: make(game, len(self.in_neighbours[i]), None, r),
+            lambda r: in_rounds(lambda q: counters(extra, q), self.in_neighbours[i], throughout, r),
         )
 
 
@@ -93,12 +102,12 @@ def largest_final_distance(affines, seed, extra, slow, make=play_asynchronously)
     """Play over a lossy network until all agents stop. Return the largest distance from the equilibrium, and
     the rounds of the stopping rule in which the agents stopped.
     """
-    protocols = {i: affines.play(i, extra, make) for i in affines.hears}
-    net = Lossy(protocols, affines.hears, 0.3, seed, delay=6, twice=0.2)
+    protocols = {i: affines.play(i, extra, make) for i in affines.in_neighbours}
+    net = Lossy(protocols, affines.in_neighbours, 0.3, seed, delay=6, twice=0.2)
     rng = random.Random(seed)
-    sluggish = set(rng.sample(sorted(affines.hears), max(1, len(affines.hears) // 3)))
+    sluggish = set(rng.sample(sorted(affines.in_neighbours), max(1, len(affines.in_neighbours) // 3)))
     tags = {}
-    while len(net.results) < len(affines.hears):
+    while len(net.results) < len(affines.in_neighbours):
         net.down = {i for i in sluggish if rng.random() < slow} - set(net.results)
         for i, say in net.says.items():
             if i not in net.results:
@@ -115,10 +124,10 @@ def without_anchor(game, neighbours, max_ticks=None, resume=None):
     message, quiet = game.contract.opening(), False
     while True:
         heard = yield Say(message, kind="play", report=quiet, snapshot=())
-        if len(heard.said) == neighbours:
-            if heard.verdict is not None:
+        if len(heard.messages) == neighbours:
+            if heard.decision is not None:
                 return PlayResult(Outcome(message[0], np.zeros(1), 0.0), 0, 0.0, True)
-            reply = game.contract.best_response(game.contract.view(heard.said))
+            reply = game.contract.best_response(game.contract.view(heard.messages))
             quiet = float(np.abs(reply - message).max()) <= game.rest.threshold
             message = reply
 
@@ -229,7 +238,7 @@ def lossy(loss, longest):
 def test_resuming_a_whole_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
     given = parts(graph, thesis(graph, 1), rules(len(graph), 1e-2))
-    listens = hears(graph)
+    listens = in_neighbours(graph)
 
     def fresh():
         return Lossy({i: allocate_freely(p) for i, p in given.items()}, listens, 0.2, 5, delay=2)

@@ -25,20 +25,20 @@ def test_equivocating_in_the_last_message_fails_the_guarantee():
     that neighbour's tax but no allocation.
     """
     loaded = load_scenario("ring-12")
-    parts = loaded.parts("test")
+    configs = loaded.parts("test")
     liar, victim = "a05", "a04"
-    last = lockstep.run({i: allocate(part) for i, part in parts.items()}, _hears(parts)).rounds - 1
+    last = lockstep.run({i: allocate(config) for i, config in configs.items()}, _hears(configs)).rounds - 1
 
-    def lying(part, extra):
-        protocol = allocate(part)
+    def lying(config, extra):
+        protocol = allocate(config)
         say, round_ = next(protocol), 0
         while True:
             heard = yield say
             if round_ == last:
-                message, side = heard.said[liar]
+                message, side = heard.messages[liar]
                 twisted = np.array(message)
                 twisted[0] += extra
-                heard = replace(heard, said={**heard.said, liar: (twisted, side)})
+                heard = replace(heard, messages={**heard.messages, liar: (twisted, side)})
             try:
                 say, round_ = protocol.send(heard), round_ + 1
             except StopIteration as stop:
@@ -46,11 +46,13 @@ def test_equivocating_in_the_last_message_fails_the_guarantee():
 
     verdicts = {}
     for extra in (0.0, 5.0):
-        protocols = {i: lying(part, extra) if i == victim else allocate(part) for i, part in parts.items()}
-        ended = lockstep.run(protocols, _hears(parts))
+        protocols = {
+            i: lying(config, extra) if i == victim else allocate(config) for i, config in configs.items()
+        }
+        ended = lockstep.run(protocols, _hears(configs))
         reports = {
-            name: stepped.build_lockstep_report(part, ended.results[name], ended.rounds, 0)
-            for name, part in parts.items()
+            name: stepped.build_lockstep_report(config, ended.results[name], ended.rounds, 0)
+            for name, config in configs.items()
         }
         verdicts[extra] = evaluate_reports(loaded, RunReports("test", "lockstep", reports, 1.0))
     honest, lied = verdicts.values()
@@ -61,5 +63,5 @@ def test_equivocating_in_the_last_message_fails_the_guarantee():
     assert lied.verdict.startswith("taxes ")
 
 
-def _hears(parts):
-    return {i: part.hears for i, part in parts.items()}
+def _hears(configs):
+    return {i: config.in_neighbours for i, config in configs.items()}

@@ -166,7 +166,7 @@ def test_price_does_not_depend_on_the_own_message(setting):
 def test_outcome_and_best_response_depend_on_neighbours_messages_only(setting):
     messages, noise = setting.random(17), setting.random(18)
     for i in setting.agents:
-        near = {i, *setting.hears[i]}
+        near = {i, *setting.in_neighbours[i]}
         scrambled = {j: messages[j] if j in near else noise[j] for j in setting.agents}
         profile = setting.literal.read(scrambled)
         got = setting.outcome(i, messages)
@@ -206,10 +206,10 @@ def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed
     setting = Setting(kind, one_way_ring(6, ((0, 2), (3, 0))), 1, True, xi=0.99)
     assert max(route.echo for route in setting.routes.values()) >= 3
     x, _ = setting.optimum()
-    right = fixed_point_outcomes(setting.contracts, setting.hears)
+    right = fixed_point_outcomes(setting.contracts, setting.in_neighbours)
     for contract in setting.contracts.values():
         contract.echo = 1.0 / setting.xi
-    printed = fixed_point_outcomes(setting.contracts, setting.hears)
+    printed = fixed_point_outcomes(setting.contracts, setting.in_neighbours)
     error = {
         name: max(float(np.abs(got[i].allocation - x[k]).max()) for k, i in enumerate(setting.agents))
         for name, got in (("right", right), ("printed", printed))
@@ -231,4 +231,4 @@ def test_on_undirected_graphs_the_printed_exponents_are_right():
 def test_public_parameters_out_of_range_are_refused(xi, delta):
     setting = Setting("public", tree(7), 1, True)
     with pytest.raises(ValueError, match=rf"xi = {xi!r}, delta = {delta!r}"):
-        PublicGoods(setting.routes["n00"], setting.hears["n00"], setting.utility("n00"), 1, xi, delta)
+        PublicGoods(setting.routes["n00"], setting.in_neighbours["n00"], setting.utility("n00"), 1, xi, delta)

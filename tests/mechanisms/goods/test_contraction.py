@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.node.instances import ETA, GRAPHS, hears, random_graph, routes, step, thesis, tree
+from tests.node.instances import ETA, GRAPHS, in_neighbours, random_graph, routes, step, thesis, tree
 from vicinal.mechanisms.game.play import threshold
 from vicinal.mechanisms.goods._protocol.parameters import agree_on_parameters
 from vicinal.mechanisms.goods._protocol.private_contraction import (
@@ -45,10 +45,12 @@ class Joint:
     def __init__(self, graph, utilities, xi, delta, capacity=5.0):
         self.graph, self.agents = graph, tuple(sorted(graph))
         self.n = len(self.agents)
-        self.hears = hears(graph)
+        self.in_neighbours = in_neighbours(graph)
         self.routes = routes(graph)
         self.contracts = {
-            i: PrivateGoods(self.routes[i], self.hears[i], build(utilities.spec(i)), (capacity,), xi, delta)
+            i: PrivateGoods(
+                self.routes[i], self.in_neighbours[i], build(utilities.spec(i)), (capacity,), xi, delta
+            )
             for i in self.agents
         }
         self.size = self.n * (self.n + 1)
@@ -58,7 +60,7 @@ class Joint:
         replies = []
         for i in self.agents:
             contract = self.contracts[i]
-            view = contract.view({j: messages[j] for j in self.hears[i]})
+            view = contract.view({j: messages[j] for j in self.in_neighbours[i]})
             replies.append(contract.best_response(view))
         return np.concatenate([reply.ravel() for reply in replies])
 
@@ -343,7 +345,7 @@ def agreeing(graph, contract, own):
 
 
 def certificates(graph, contract, own):
-    return run(agreeing(graph, contract, own), hears(graph)).results
+    return run(agreeing(graph, contract, own), in_neighbours(graph)).results
 
 
 def own_ranges(graph, seed=0):
@@ -407,7 +409,7 @@ def test_all_refuse_in_the_same_round_if_there_is_no_guarantee(name):
     # from flooded messages that convergence is not guaranteed.
     delta = 0.45 * len(graph) * max(high for _, high in own.values())
     contract = {"parameters": "explicit", "eta": ETA, "xi": 0.9999, "delta": delta}
-    log = step(agreeing(graph, contract, own), hears(graph), sorted(graph))
+    log = step(agreeing(graph, contract, own), in_neighbours(graph), sorted(graph))
     assert not log.results
     assert {type(error) for _, error in log.failed.values()} == {NoConvergenceGuarantee}
     assert sorted(log.failed) == sorted(graph)

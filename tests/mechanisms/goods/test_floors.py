@@ -101,8 +101,8 @@ def test_a_resolved_scenario_with_bounds_loads_again(tmp_path):
     path.write_text(json.dumps(once.resolved()))
     again = load_scenario(path)
     assert again.hash == once.hash
-    assert again.utilities == once.utilities
-    assert once.utilities["a1"]["ceiling"] == [1.5]
+    assert again.private == once.private
+    assert once.private["a1"]["ceiling"] == [1.5]
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from scipy.optimize import minimize_scalar
 
-from tests.node.instances import DIRECTED, ETA, erdos_renyi, forms, hears, parts, routes, thesis, tree
+from tests.node.instances import DIRECTED, ETA, erdos_renyi, forms, in_neighbours, parts, routes, thesis, tree
 from vicinal.interface import learning
 from vicinal.interface.learning import OWN, Cournot, Exponential, KPeriod
 from vicinal.interface.registry import block_of
@@ -179,9 +179,9 @@ def best_demand(utility):
     its best response to the average profile, and the second maximises its mean payoff over the profiles.
     """
     graph = tree(7)
-    contract = PrivateGoods(routes(graph)["n01"], hears(graph)["n01"], utility, [5.0], 0.9, 12.0)
+    contract = PrivateGoods(routes(graph)["n01"], in_neighbours(graph)["n01"], utility, [5.0], 0.9, 12.0)
     rng = np.random.default_rng(3)
-    profiles = [{j: rng.normal(0, 12.0, (8, 1)) for j in hears(graph)["n01"]} for _ in range(3)]
+    profiles = [{j: rng.normal(0, 12.0, (8, 1)) for j in in_neighbours(graph)["n01"]} for _ in range(3)]
     mean = {j: sum(p[j] for p in profiles) / len(profiles) for j in profiles[0]}
     to_average = float(contract.best_response(contract.view(mean))[0, 0])
     found = minimize_scalar(
@@ -242,7 +242,7 @@ def errors(results, utilities, contract):
 
 def played(graph, utilities, contract, observe=None):
     all_parts = parts(graph, utilities, contract)
-    return run({i: allocate(all_parts[i]) for i in sorted(graph)}, hears(graph), observe)
+    return run({i: allocate(all_parts[i]) for i in sorted(graph)}, in_neighbours(graph), observe)
 
 
 INSTANCES = {
@@ -320,7 +320,7 @@ def play_of(contract, dynamic, heard, rest):
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_residual_is_that_of_the_message_just_sent(kind, name):
     graph = tree(7)
-    route, near = routes(graph)["n01"], hears(graph)["n01"]
+    route, near = routes(graph)["n01"], in_neighbours(graph)["n01"]
     utility = Quadratic(np.array([-0.7]), np.array([12.0]))
     contract = (
         PrivateGoods(route, near, utility, [5.0], 0.9, 12.0)
@@ -346,7 +346,7 @@ def test_agent_with_a_distant_remembered_message_has_not_converged(name):
     that its learning dynamics remember must also be close to the newest ones.
     """
     graph = tree(7)
-    route, near = routes(graph)["n01"], hears(graph)["n01"]
+    route, near = routes(graph)["n01"], in_neighbours(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
     same = {j: np.full((8, 1), 2.0) for j in near}
     says = play_of(contract, learning.build(RULES[name]), [same] * 60, ConvergenceTest(1e-6, 1e-3))
@@ -365,7 +365,7 @@ def test_agent_with_a_distant_remembered_message_has_not_converged(name):
 
 def test_without_memory_convergence_depends_only_on_the_residual():
     graph = tree(7)
-    route, near = routes(graph)["n01"], hears(graph)["n01"]
+    route, near = routes(graph)["n01"], in_neighbours(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
     same = {j: np.full((8, 1), 2.0) for j in near}
     says = play_of(contract, Cournot(), [same] * 4, ConvergenceTest(1e-6, 1e-3))
@@ -377,7 +377,7 @@ def test_without_memory_convergence_depends_only_on_the_residual():
 def test_play_resumes_from_every_snapshot(name):
     graph, utilities = INSTANCES["directed"](1)
     contract = rules("public-goods", RULES[name], tolerance=1e-2, max_rounds=25)
-    all_parts, listens = parts(graph, utilities, contract), hears(graph)
+    all_parts, listens = parts(graph, utilities, contract), in_neighbours(graph)
     protocols = {i: allocate(all_parts[i]) for i in graph}
     now = {i: next(g) for i, g in protocols.items()}
     checked = 0

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.node.instances import ETA, GRAPHS, Forms, forms, hears, random_graph, routes, thesis, tree
+from tests.node.instances import ETA, GRAPHS, Forms, forms, in_neighbours, random_graph, routes, thesis, tree
 from vicinal.mechanisms.goods._protocol import private_contraction, public_contraction
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.mechanisms.goods._protocol.public_goods import PublicGoods
@@ -37,12 +37,14 @@ class Joint:
     def __init__(self, kind, graph, utilities, xi, delta):
         self.agents = tuple(sorted(graph))
         self.n, self.goods = utilities.sigma.shape
-        self.hears, self.routes = hears(graph), routes(graph)
+        self.in_neighbours, self.routes = in_neighbours(graph), routes(graph)
         make = {
             "private": lambda i, u: PrivateGoods(
-                self.routes[i], self.hears[i], u, [5.0] * self.goods, xi, delta
+                self.routes[i], self.in_neighbours[i], u, [5.0] * self.goods, xi, delta
             ),
-            "public": lambda i, u: PublicGoods(self.routes[i], self.hears[i], u, self.goods, xi, delta),
+            "public": lambda i, u: PublicGoods(
+                self.routes[i], self.in_neighbours[i], u, self.goods, xi, delta
+            ),
         }[kind]
         self.contracts = {i: make(i, build(utilities.spec(i))) for i in self.agents}
         self.shape = (self.n, self.n + 1, self.goods)
@@ -52,7 +54,7 @@ class Joint:
         return np.array(
             [
                 self.contracts[i].best_response(
-                    self.contracts[i].view({j: messages[j] for j in self.hears[i]})
+                    self.contracts[i].view({j: messages[j] for j in self.in_neighbours[i]})
                 )
                 for i in self.agents
             ]

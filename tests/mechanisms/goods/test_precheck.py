@@ -43,7 +43,7 @@ MIXED = ("utilities.curvature={uniform=[0.41, 2.4]}", 'topology={generator="ring
 def test_the_certificate_is_known_before_the_run_bit_for_bit(name, overrides):
     loaded = load_scenario(name, [*overrides, "stopping.max_rounds=1"])
     seen = estimate_contraction(loaded.game())
-    protocols = {i: allocate(part) for i, part in loaded.parts("r").items()}
+    protocols = {i: allocate(config) for i, config in loaded.parts("r").items()}
     ended = lockstep.run(protocols, {i: tuple(loaded.graph.successors(i)) for i in loaded.agents})
     for result in ended.results.values():
         certificate = seen.certificate

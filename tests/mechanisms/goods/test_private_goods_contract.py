@@ -12,7 +12,7 @@ from scipy.optimize import minimize
 
 from tests.mechanisms.goods.literal import EXACT
 from tests.mechanisms.goods.setting import Setting, deviations
-from tests.node.instances import GRAPHS, hears, routes, thesis, tree
+from tests.node.instances import GRAPHS, in_neighbours, routes, thesis, tree
 from vicinal.mechanisms.goods._evaluation import optimum
 from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
 from vicinal.node.protocol.routes import Routes
@@ -217,7 +217,7 @@ def test_quadratic_is_the_valuation_of_the_thesis():
 def contract(graph=None, spec=None, capacities=(5.0,), xi=0.9, delta=100.0):
     graph = tree(7) if graph is None else graph
     spec = spec or {"family": "quadratic", "theta": [-1.0], "sigma": [10.0]}
-    return PrivateGoods(routes(graph)["n00"], hears(graph)["n00"], build(spec), capacities, xi, delta)
+    return PrivateGoods(routes(graph)["n00"], in_neighbours(graph)["n00"], build(spec), capacities, xi, delta)
 
 
 @pytest.mark.parametrize("xi", [0.0, 1.0, -0.25, 1.5, math.nan, math.inf])

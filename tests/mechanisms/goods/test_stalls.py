@@ -27,10 +27,12 @@ def observe(round_, messages):
     assert round_ < 5000, "the agents do not stop"
 
 
-def run_agents(parts):
+def run_agents(configs):
 
-    protocols = {i: protocol_of(part) for i, part in parts.items()}
-    return lockstep.run(protocols, {i: part.in_neighbours for i, part in parts.items()}, observe).results
+    protocols = {i: protocol_of(config) for i, config in configs.items()}
+    return lockstep.run(
+        protocols, {i: config.in_neighbours for i, config in configs.items()}, observe
+    ).results
 
 
 def assert_stalled(results, text):

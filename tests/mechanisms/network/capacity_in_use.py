@@ -43,9 +43,9 @@ class CapacityMonitor:
         self.fullest = 0.0
         self.over = 0
 
-    def monitored_protocol(self, part: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
+    def monitored_protocol(self, config: AgentConfig, resume: tuple[object, ...] | None = None) -> Protocol:
         """Return an agent's protocol, set up to report every change in its usage to this monitor."""
-        return run_network_agent(part, resume, partial(self._record_usage, part.agent))
+        return run_network_agent(config, resume, partial(self._record_usage, config.agent))
 
     def _record_usage(self, agent: AgentId, stamp: int, amount: float) -> None:
         drivers = self._agents()

@@ -181,7 +181,7 @@ def test_a_snapshot_restores_the_step_sizes(kind):
 def test_crashes_after_the_fallback_change_no_bit_and_exceed_no_capacity(monkeypatch, name):
     monkeypatch.setattr(protocol, "PriceRuleFallback", lambda: PriceRuleFallback(patience=1))
     scenario = load_scenario(name, ["stopping.max_rounds=20", "stopping.tolerance=1e-14"])
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     restored = []
     restore = Stiffness.restore
     monkeypatch.setattr(Stiffness, "restore", lambda *given: restored.append(restore(*given)))
@@ -189,10 +189,10 @@ def test_crashes_after_the_fallback_change_no_bit_and_exceed_no_capacity(monkeyp
     monitor = CapacityMonitor(
         build_game_contracts(scenario.game()), lambda: networks[0].agents if networks else {}
     )
-    network = Network(parts, monitor.monitored_protocol, faults={"loss": 0.05}, snapshot_every=5)
+    network = Network(configs, monitor.monitored_protocol, faults={"loss": 0.05}, snapshot_every=5)
     networks.append(network)
-    rounds = in_lockstep(parts).rounds
-    for victim, share in ((min(parts), 0.7), (max(parts), 0.85)):
+    rounds = in_lockstep(configs).rounds
+    for victim, share in ((min(configs), 0.7), (max(configs), 0.85)):
         network.run_until(lambda victim=victim, share=share: network.agents[victim].round > share * rounds)
         network.kill(victim, 0.2)
     network.run()

@@ -32,9 +32,9 @@ def loaded(name, *overrides):
 
 
 def played(scenario, observe=None):
-    parts = scenario.parts("test")
-    hears = {i: p.hears for i, p in parts.items()}
-    return lockstep.run({i: run_network_agent(p) for i, p in parts.items()}, hears, observe)
+    configs = scenario.parts("test")
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
+    return lockstep.run({i: run_network_agent(p) for i, p in configs.items()}, in_neighbours, observe)
 
 
 def without_depth(ended):
@@ -124,10 +124,10 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
 def test_sums_survive_random_faults_and_crashes(name, seed):
     scenario = loaded(name, "topology.links=ring", "stopping.max_rounds=6", CONVERGECAST)
-    parts = scenario.parts("test")
-    net = Network(parts, run_network_agent, seed=seed, faults={**STORM, "seed": seed})
+    configs = scenario.parts("test")
+    net = Network(configs, run_network_agent, seed=seed, faults={**STORM, "seed": seed})
     net.advance(2.0)
-    net.kill(sorted(parts)[seed], 0.4)
+    net.kill(sorted(configs)[seed], 0.4)
     net.run()
     net.assert_equals_lockstep()
 
@@ -135,16 +135,16 @@ def test_sums_survive_random_faults_and_crashes(name, seed):
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
 def test_agent_resumed_from_a_snapshot_knows_its_trees(name):
     scenario = loaded(name, "stopping.max_rounds=8", "stopping.tolerance=1e-14", CONVERGECAST)
-    parts = scenario.parts("test")
-    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
+    configs = scenario.parts("test")
+    protocols, saved = {i: run_network_agent(p) for i, p in configs.items()}, []
 
     def observe(round_, says):
         if all(p.gi_yieldfrom is None for p in protocols.values()):
             saved.append({i: s.snapshot for i, s in says.items()})
 
-    hears = {i: p.hears for i, p in parts.items()}
-    ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in parts.items()}, hears)
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
+    ended = lockstep.run(protocols, in_neighbours, observe)
+    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in configs.items()}, in_neighbours)
     assert resumed.results == ended.results
 
 
@@ -202,13 +202,15 @@ def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
         )
         for k in range(len(values))
     }
-    hears = {i: tuple(sorted((*b.children, *([b.parent] if b.parent else [])))) for i, b in branches.items()}
+    in_neighbours = {
+        i: tuple(sorted((*b.children, *([b.parent] if b.parent else [])))) for i, b in branches.items()
+    }
     ended = lockstep.run(
         {
             i: sum_over_link_trees({"l": branches[i]}, {"l": value}, 2, height, "sums")
             for i, value in zip(names, values, strict=True)
         },
-        hears,
+        in_neighbours,
     )
     assert ended.rounds == 2 * height
     for k in (0, 1):
@@ -254,15 +256,15 @@ def test_zeros_travel_with_the_sums(demands, limit):
 )
 def test_malformed_sums_are_not_accepted(told, src, good):
     say = next(sum_over_link_trees({"l": LinkTreePosition(1, "p", ("c",))}, {"l": (1.0, 2.0)}, 2, 2, "sums"))
-    assert say.accepts_told(told, src) is good
+    assert say.accepts_direct(told, src) is good
 
 
 def rounds_of(words, result):
     """Run a dummy protocol that sends the messages in ``words`` in order, one per round."""
     heard = []
     for word in words:
-        said = yield Say(to={"b": word}, kind="x", accepts_told=lambda told, src: type(told) is str)
-        heard.append(dict(said.told))
+        said = yield Say(to={"b": word}, kind="x", accepts_direct=lambda told, src: type(told) is str)
+        heard.append(dict(said.direct))
     return result, heard
 
 
@@ -272,12 +274,12 @@ def test_two_exchanges_share_messages_until_the_longer_one_ends():
     assert (say.to, say.kind) == ({"b": ("p", "u")}, "sums")
     good = [("r", None), (None, None), (None, "v"), ("r", "v")]
     bad = ["r", ("r",), ("r", 7), (7, "v"), ["r", "v"], None, ("r", "v", "w")]
-    assert all(say.accepts_told(told, "b") for told in good)
-    assert not any(say.accepts_told(told, "b") for told in bad)
+    assert all(say.accepts_direct(direct, "b") for direct in good)
+    assert not any(say.accepts_direct(direct, "b") for direct in bad)
     say = both.send(Heard({"b": None}, {"b": ("r", "v")}))
     assert say.to == {"b": ("q", None)}
-    assert say.accepts_told(("s", None), "b")
-    assert not say.accepts_told(("s", "late"), "b")
+    assert say.accepts_direct(("s", None), "b")
+    assert not say.accepts_direct(("s", "late"), "b")
     with pytest.raises(StopIteration) as stop:
         both.send(Heard({"b": None}, {"b": (None, None)}))
     assert stop.value.value == ((1, [{"b": "r"}, {}]), (2, [{"b": "v"}]))

@@ -114,7 +114,7 @@ def test_columns_renames_the_ends():
 def test_a_function_takes_the_columns():
     save("def gain(x, size):\n    return size * x**0.5\n", "gains.py")
     loaded = load({"file": save("from,to,size\nNA,7,2\nNA,7,3\n"), "function": "gains:gain"})
-    assert [own["valuation"]["size"] for own in loaded.private.values()] == [2, 3]
+    assert [private["valuation"]["size"] for private in loaded.private.values()] == [2, 3]
 
 
 def test_a_scenario_names_both_files_and_overrides_amend_their_rows(tmp_path):

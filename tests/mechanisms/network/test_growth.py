@@ -72,10 +72,10 @@ def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums
         out=tmp_path / "run",
     )
     assert result.passed
-    parts, kinds = load_scenario(tmp_path / "run" / "resolved.json").parts("test"), set()
+    configs, kinds = load_scenario(tmp_path / "run" / "resolved.json").parts("test"), set()
     stepped = lockstep.run(
-        {i: without_skipping(protocol_of(part)) for i, part in parts.items()},
-        {i: part.hears for i, part in parts.items()},
+        {i: without_skipping(protocol_of(config)) for i, config in configs.items()},
+        {i: config.in_neighbours for i, config in configs.items()},
         lambda _, says: kinds.update(say.kind for say in says.values()),
     )
     assert ("plant" in kinds) == sums

@@ -26,19 +26,19 @@ def without(parts, gone):
     """Return the configurations of the remaining agents after those in ``gone`` have left."""
     return {
         i: replace(
-            part,
-            hears=tuple(j for j in part.hears if j not in gone),
-            heard_by=tuple(j for j in part.heard_by if j not in gone),
-            absent=tuple(j for j in part.hears if j in gone),
+            config,
+            in_neighbours=tuple(j for j in config.in_neighbours if j not in gone),
+            out_neighbours=tuple(j for j in config.out_neighbours if j not in gone),
+            absent=tuple(j for j in config.in_neighbours if j in gone),
         )
-        for i, part in parts.items()
+        for i, config in parts.items()
         if i not in gone
     }
 
 
 def in_lockstep(parts):
     return lockstep.run(
-        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.in_neighbours for i, p in parts.items()}
     )
 
 
@@ -46,7 +46,7 @@ def reason(parts):
     """Return the reason why the agents cannot continue. Assert that all agents report this reason in the
     same round.
     """
-    protocols, told = {i: run_network_agent(part) for i, part in parts.items()}, {}
+    protocols, told = {i: run_network_agent(config) for i, config in parts.items()}, {}
 
     def caught(i):
         def run():
@@ -58,7 +58,7 @@ def reason(parts):
         return run()
 
     # The lockstep runner itself checks that all agents finish in the same round.
-    lockstep.run({i: caught(i) for i in parts}, {i: p.hears for i, p in parts.items()})
+    lockstep.run({i: caught(i) for i in parts}, {i: p.in_neighbours for i, p in parts.items()})
     assert sorted(told) == sorted(parts)
     (said,) = set(told.values())
     return said
@@ -160,7 +160,7 @@ def test_unsolvable_remainder_stops_all_in_one_round_naming_agent_and_link(name,
 def test_the_last_user_of_a_link_gets_all_of_it_for_free():
     scenario = loaded("network-corn-5")
     result = in_lockstep(without(scenario.parts("test"), ("a1", "a2", "a3", "a4"))).results["a5"]
-    assert result.allocation == pytest.approx(scenario.utilities["a5"]["links"]["corn"]["capacity"])
+    assert result.allocation == pytest.approx(scenario.private["a5"]["links"]["corn"]["capacity"])
     assert (result.tax, result.satisfied) == (0.0, True)
 
 
@@ -194,7 +194,7 @@ def path_parts(tmp_path):
 
 def test_share_of_a_disconnected_member_is_not_reallocated(tmp_path):
     parts = without(path_parts(tmp_path), ("d",))
-    cut_off = {i: part for i, part in parts.items() if i != "e"}
+    cut_off = {i: config for i, config in parts.items() if i != "e"}
     said = reason(cut_off)
     assert "agent a: link long: e cannot be reached and is not known to have left" in said
     # Agent e is alone in the other component, and does not know what happened to a and b.
@@ -212,14 +212,16 @@ def test_share_of_a_member_known_to_have_left_is_reallocated(tmp_path):
 def test_lost_relay_matters_only_without_an_alternative_path(tmp_path):
     parts = path_parts(tmp_path)
     closer = {
-        i: replace(part, hears=more, heard_by=more) for i, part in parts.items() if (more := part.hears)
+        i: replace(config, in_neighbours=more, out_neighbours=more)
+        for i, config in parts.items()
+        if (more := config.in_neighbours)
     }
     # Add an edge between e and a, so that the members of link "long" no longer need the relays c and d.
-    closer["e"] = replace(parts["e"], hears=("a", "d"), heard_by=("a", "d"))
-    closer["a"] = replace(parts["a"], hears=("b", "c", "e"), heard_by=("b", "c", "e"))
+    closer["e"] = replace(parts["e"], in_neighbours=("a", "d"), out_neighbours=("a", "d"))
+    closer["a"] = replace(parts["a"], in_neighbours=("b", "c", "e"), out_neighbours=("b", "c", "e"))
     ended = in_lockstep(without(closer, ("d",)))
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
-    far = {i: part for i, part in without(parts, ("d",)).items() if i != "e"}
+    far = {i: config for i, config in without(parts, ("d",)).items() if i != "e"}
     assert "cannot be reached" in reason(far)
 
 
@@ -247,7 +249,7 @@ STORM = {"loss": 0.1, "duplicate": 0.1, "delay": [0.001, 0.05]}
 def test_leaving_agent_is_unwound_and_no_capacity_is_ever_exceeded(name, gone, overrides, seed):
     scenario = loaded(name, "stopping.max_rounds=12", "stopping.tolerance=1e-14", *overrides)
     parts, made = scenario.parts("test"), []
-    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    contracts = {i: build_contract(i, scenario.rules, private) for i, private in scenario.private.items()}
     ledger = CapacityMonitor(contracts, lambda: made[0].agents if made else {})
     net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
@@ -282,7 +284,7 @@ class StaleShareMonitor(CapacityMonitor):
 
 def test_agent_that_keeps_a_stale_allocation_is_detected():
     scenario = loaded("network-corn-5", "stopping.tolerance=1e-4")
-    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    contracts = {i: build_contract(i, scenario.rules, private) for i, private in scenario.private.items()}
     made = []
     ledger = StaleShareMonitor(contracts, lambda: made[0].agents if made else {})
     made.append(Network(scenario.parts("test"), ledger.monitored_protocol, seed=1))
@@ -296,7 +298,7 @@ def test_agent_that_keeps_a_stale_allocation_is_detected():
 def test_agent_in_a_too_small_component_stops_using_capacity():
     scenario = loaded("network-corn-5", "mechanism.prices=strategic")
     parts, made = scenario.parts("test"), []
-    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    contracts = {i: build_contract(i, scenario.rules, private) for i, private in scenario.private.items()}
     ledger = CapacityMonitor(contracts, lambda: made[0].agents if made else {})
     made.append(Network(parts, ledger.monitored_protocol, seed=2))
     net = made[0]
@@ -312,24 +314,24 @@ def test_agent_in_a_too_small_component_stops_using_capacity():
 @pytest.mark.extended("takes over a quarter of a second")
 def test_agent_resumed_from_a_snapshot_continues_with_the_remaining_agents():
     scenario = loaded("network-abilene-18", "stopping.tolerance=1e-14", "stopping.max_rounds=8")
-    parts = without(scenario.parts("test"), ("f12",))
-    hears = {i: p.hears for i, p in parts.items()}
-    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
+    configs = without(scenario.parts("test"), ("f12",))
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
+    protocols, saved = {i: run_network_agent(p) for i, p in configs.items()}, []
 
     def observe(round_, says):
         if says["f01"].snapshot is not None and protocols["f01"].gi_yieldfrom is None:
             saved.append({i: say.snapshot for i, say in says.items()})
 
-    ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in parts.items()}, hears)
+    ended = lockstep.run(protocols, in_neighbours, observe)
+    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in configs.items()}, in_neighbours)
     assert resumed.results == ended.results
 
 
 def test_late_joiner_is_waited_for():
     scenario = loaded("network-corn-5")
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     join = {"event": [{"kind": "join", "at": 2.0, "agents": ["a3"]}]}
-    net = Network(parts, partial(run_network_agent), seed=4, faults=join)
+    net = Network(configs, partial(run_network_agent), seed=4, faults=join)
     net.advance(1.9)
     assert all(agent.result is None for agent in net.agents.values())
     net.run()

@@ -154,9 +154,10 @@ def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
 @pytest.mark.extended("takes over a quarter of a second")
 def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
     scenario = load_scenario("network-multicast-9", [NEWTON, "mechanism.start=1.0"])
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     ended = lockstep.run(
-        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_network_agent(p) for i, p in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
     )
     contracts = judge.build_game_contracts(scenario.game())
     first = next(iter(ended.results.values()))
@@ -168,7 +169,7 @@ def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
     optimum = solve_welfare_program(
         build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
     )
-    tolerance = scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
+    tolerance = scenario.rules["stopping"]["tolerance"] * max(optimum.allocation.values())
     for i, result in ended.results.items():
         assert (result.allocation, result.tax) == (step.shares[i].allocation, shares[i].tax)
         assert abs(result.allocation - optimum.allocation[i]) <= tolerance

@@ -159,9 +159,10 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
 )
 def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result(name):
     scenario = load_scenario(name, [NEWTON, "mechanism.start=1.0"])
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     ended = lockstep.run(
-        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_network_agent(p) for i, p in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
     )
     first = next(iter(ended.results.values()))
     contracts = judge.build_game_contracts(scenario.game())
@@ -171,7 +172,7 @@ def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result(name):
     *_, step, _ = itertools.islice(run_centrally(takers), first.steps - 1)
     _, shares = compute_final_taxes(takers, step)
     optimum = plan(build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()})
-    tolerance = scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
+    tolerance = scenario.rules["stopping"]["tolerance"] * max(optimum.allocation.values())
     for i, result in ended.results.items():
         assert (result.allocation, result.tax) == (step.shares[i].allocation, shares[i].tax)
         assert abs(result.allocation - optimum.allocation[i]) <= tolerance
@@ -181,16 +182,16 @@ def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result(name):
 @pytest.mark.parametrize("name", ["network-nsfnet-24", "network-microgrid-7"])
 def test_agent_resumed_from_a_snapshot_follows_the_same_path(name):
     chosen = [NEWTON, "stopping.max_rounds=7", "stopping.tolerance=1e-14"]
-    parts = load_scenario(name, chosen).parts("test")
-    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
+    configs = load_scenario(name, chosen).parts("test")
+    protocols, saved = {i: run_network_agent(p) for i, p in configs.items()}, []
 
     def observe(round_, says):
         if all(p.gi_yieldfrom is None for p in protocols.values()):
             saved.append({i: s.snapshot for i, s in says.items()})
 
-    hears = {i: p.hears for i, p in parts.items()}
-    ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: run_network_agent(p, saved[3][i]) for i, p in parts.items()}, hears)
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
+    ended = lockstep.run(protocols, in_neighbours, observe)
+    resumed = lockstep.run({i: run_network_agent(p, saved[3][i]) for i, p in configs.items()}, in_neighbours)
     assert resumed.results == ended.results
 
 

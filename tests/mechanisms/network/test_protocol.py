@@ -40,7 +40,9 @@ def contracts_of(scenario):
 
 def in_lockstep(parts, observe=None):
     return lockstep.run(
-        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}, observe
+        {i: run_network_agent(p) for i, p in parts.items()},
+        {i: p.in_neighbours for i, p in parts.items()},
+        observe,
     )
 
 
@@ -51,7 +53,7 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
     scenario = loaded(name, f"mechanism.prices={prices}", "stopping.max_rounds=25")
     ended = in_lockstep(scenario.parts("test"))
     contracts = contracts_of(scenario)
-    takers = {i: create_taker(c, read_price_dynamics(scenario.contract())) for i, c in contracts.items()}
+    takers = {i: create_taker(c, read_price_dynamics(scenario.rules)) for i, c in contracts.items()}
     first = next(iter(ended.results.values()))
     assert first.moves == max(1, 2 * first.diameter // first.depth)
     steps = list(itertools.islice(run_centrally(takers, first.moves), first.steps - 1))
@@ -81,7 +83,7 @@ def test_agents_stop_when_accuracy_is_certified_and_it_holds(name):
     )
     assert all(r.satisfied for r in ended.results.values())
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
-    assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
+    assert off <= scenario.rules["stopping"]["tolerance"] * max(optimum.allocation.values())
     welfare = math.fsum(contracts[i].valuation.value(r.allocation) for i, r in ended.results.items())
     # The welfare loss may slightly exceed the duality gap, because agents shrink their allocations by a
     # relative 1e-12 to stay within capacity.
@@ -98,19 +100,19 @@ STORM = {"loss": 0.2, "duplicate": 0.2, "delay": [0.001, 0.08]}
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-wireless-8"])
 def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, seed):
     scenario = loaded(name, *TWELVE)
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     made = []
     ledger = CapacityMonitor(contracts_of(scenario), lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
+    net = Network(configs, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
-    victims = sorted(parts)
+    victims = sorted(configs)
     net.advance(1.5)
     net.kill(victims[seed], 0.5)
     net.advance(1.0)
     net.kill(victims[-1], 0.3)
     net.run()
     net.assert_equals_lockstep()
-    assert ledger.changes > 20 * len(parts)
+    assert ledger.changes > 20 * len(configs)
     assert ledger.over == 0
     assert ledger.amounts == {i: agent.result.allocation for i, agent in net.agents.items()}
 
@@ -127,12 +129,12 @@ class LateReleaseMonitor(CapacityMonitor):
 
 
 def test_agent_that_releases_capacity_too_late_is_detected():
-    parts = loaded("network-corn-5", *TWELVE).parts("test")
+    configs = loaded("network-corn-5", *TWELVE).parts("test")
     made = []
     ledger = LateReleaseMonitor(
         contracts_of(loaded("network-corn-5", *TWELVE)), lambda: made[0].agents if made else {}
     )
-    made.append(Network(parts, ledger.monitored_protocol, seed=1))
+    made.append(Network(configs, ledger.monitored_protocol, seed=1))
     made[0].run()
     assert ledger.over > 0
     assert ledger.fullest > 1.0 + 1e-6
@@ -143,7 +145,7 @@ def test_using_allocations_at_once_would_exceed_a_capacity():
     # one. Show that this mix overloads the link.
     scenario = loaded("network-corn-5")
     contracts = contracts_of(scenario)
-    takers = {i: create_taker(c, read_price_dynamics(scenario.contract())) for i, c in contracts.items()}
+    takers = {i: create_taker(c, read_price_dynamics(scenario.rules)) for i, c in contracts.items()}
     one, two = itertools.islice(run_centrally(takers), 2)
     mixed = {i: max(one.shares[i].allocation, two.shares[i].allocation) for i in contracts}
     assert outcome_measures.worst_overload(contracts, mixed) > 1e-3
@@ -152,10 +154,10 @@ def test_using_allocations_at_once_would_exceed_a_capacity():
 @pytest.mark.extended("takes over a quarter of a second")
 def test_state_loss_restarts_all_agents_within_the_capacities():
     scenario = loaded("network-wireless-8", "stopping.max_rounds=12")
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     made = []
     ledger = CapacityMonitor(contracts_of(scenario), lambda: made[0].agents if made else {})
-    net = Network(parts, ledger.monitored_protocol, seed=5)
+    net = Network(configs, ledger.monitored_protocol, seed=5)
     made.append(net)
     net.advance(1.0)
     net.kill("t4", 0.5, forget=True)
@@ -170,10 +172,10 @@ def test_state_loss_restarts_all_agents_within_the_capacities():
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
     scenario = loaded(name, *TWELVE)
-    parts = scenario.parts("test")
-    hears = {i: p.hears for i, p in parts.items()}
+    configs = scenario.parts("test")
+    in_neighbours = {i: p.in_neighbours for i, p in configs.items()}
     words = []
-    protocols = {i: run_network_agent(p) for i, p in parts.items()}
+    protocols = {i: run_network_agent(p) for i, p in configs.items()}
     snapshots = {}
 
     def observe(round_, says):
@@ -183,8 +185,8 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
             assert all(s.snapshot is not None for s in says.values())
             snapshots[round_] = {i: (s.snapshot, dict(s.record)) for i, s in says.items()}
 
-    ended = lockstep.run(protocols, hears, observe)
-    assert len(snapshots) == ended.results[min(parts)].steps >= 10
+    ended = lockstep.run(protocols, in_neighbours, observe)
+    assert len(snapshots) == ended.results[min(configs)].steps >= 10
     for round_ in sorted(snapshots)[1::4]:
         saved, again = snapshots[round_], []
 
@@ -194,7 +196,7 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
             again.append({i: (s.kind, s.body, dict(s.to)) for i, s in says.items()})
 
         resumed = lockstep.run(
-            {i: run_network_agent(p, saved[i][0]) for i, p in parts.items()}, hears, listen
+            {i: run_network_agent(p, saved[i][0]) for i, p in configs.items()}, in_neighbours, listen
         )
         assert again == words[round_:]
         assert resumed.results == ended.results
@@ -203,8 +205,8 @@ def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
 def test_only_members_and_relays_receive_a_links_messages():
     scenario = loaded("network-abilene-18", "stopping.max_rounds=3")
     carriers = {}
-    for i, own in scenario.utilities.items():
-        for name in own["links"]:
+    for i, private in scenario.private.items():
+        for name in private["links"]:
             carriers.setdefault(name, set()).add(i)
     told = 0
 
@@ -261,29 +263,29 @@ def test_relays_carry_a_link_whose_members_are_not_neighbours(tmp_path):
 def test_members_that_cannot_reach_one_another_are_named(tmp_path):
     path = tmp_path / "relayed.toml"
     path.write_text(RELAYED)
-    parts = load_scenario(path).parts("test")
+    configs = load_scenario(path).parts("test")
     # Disconnect the link's users from each other, by configuring no agent to forward their messages.
     lamed = {}
-    for i, part in parts.items():
-        own = dict(part.utility)
+    for i, config in configs.items():
+        own = dict(config.private)
         own["relays"] = {name: [] for name in own["relays"]}
         own["forwards"] = {}
         lamed[i] = AgentConfig(
-            **{f: getattr(part, f) for f in AgentConfig.__slots__ if f != "utility"}, utility=own
+            **{f: getattr(config, f) for f in AgentConfig.__slots__ if f != "private"}, private=own
         )
     with pytest.raises(LinkUsersUnreachable, match="link one: agent a cannot be reached by b; expected"):
         in_lockstep(lamed)
 
 
 def test_conflicting_link_parameters_are_detected_before_the_first_step():
-    parts = loaded("network-corn-5").parts("test")
-    own = dict(parts["a2"].utility)
+    configs = loaded("network-corn-5").parts("test")
+    own = dict(configs["a2"].private)
     own["links"] = {"corn": {**own["links"]["corn"], "capacity": 5.0}}
-    parts["a2"] = AgentConfig(
-        **{f: getattr(parts["a2"], f) for f in AgentConfig.__slots__ if f != "utility"}, utility=own
+    configs["a2"] = AgentConfig(
+        **{f: getattr(configs["a2"], f) for f in AgentConfig.__slots__ if f != "private"}, private=own
     )
     with pytest.raises(LinkParametersDiffer, match="agents a1 and a2 have different settings for link corn"):
-        in_lockstep(parts)
+        in_lockstep(configs)
 
 
 @pytest.mark.parametrize(
@@ -298,17 +300,19 @@ def test_conflicting_link_parameters_are_detected_before_the_first_step():
     ],
 )
 def test_what_a_neighbour_withholds_is_named(exchange, who, message):
-    parts = loaded("network-corn-5", f"mechanism.exchange={exchange}").parts("test")
+    configs = loaded("network-corn-5", f"mechanism.exchange={exchange}").parts("test")
 
-    def withholding(part):
-        protocol = run_network_agent(part)
+    def withholding(config):
+        protocol = run_network_agent(config)
         say = next(protocol)
         while True:
             say = protocol.send((yield replace(say, to={}) if say.kind == "tables" else say))
 
-    protocols = {i: withholding(part) if i == who else run_network_agent(part) for i, part in parts.items()}
+    protocols = {
+        i: withholding(config) if i == who else run_network_agent(config) for i, config in configs.items()
+    }
     with pytest.raises(QuoteWithheld, match=message):
-        lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
+        lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()})
 
 
 def flooding(me="a", rounds=2):
@@ -338,7 +342,7 @@ def flooding(me="a", rounds=2):
 )
 def test_malformed_tables_are_not_accepted(told, good):
     say = next(flooding())
-    assert say.accepts_told(told, "b") is good
+    assert say.accepts_direct(told, "b") is good
     assert say.accepts(None, "b")
     assert not say.accepts(1.0, "b")
 

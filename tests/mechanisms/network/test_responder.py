@@ -36,11 +36,12 @@ def responders(contracts, dynamics=STRATEGIC):
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-microgrid-7"])
 def test_agents_respond_as_in_sequential_play_bit_for_bit(name):
     chosen = ["mechanism.prices=strategic", "mechanism.start=1.2", "stopping.max_rounds=9"]
-    parts = load_scenario(name, chosen).parts("test")
+    configs = load_scenario(name, chosen).parts("test")
     ended = lockstep.run(
-        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_network_agent(p) for i, p in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
     )
-    contracts = {i: build_local_problem(p).contract for i, p in parts.items()}
+    contracts = {i: build_local_problem(p).contract for i, p in configs.items()}
     players = responders(contracts)
     *_, step = itertools.islice(run_centrally(players), 8)
     _, shares = compute_final_taxes(players, step)

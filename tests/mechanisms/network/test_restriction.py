@@ -115,14 +115,14 @@ def test_single_user_link_is_dropped_if_it_cannot_bind_and_refused_otherwise(rul
 
 def test_single_member_groups_and_rows_without_coefficients_are_dropped():
     scenario = load_scenario("network-microgrid-7")
-    own = scenario.utilities["bakery"]
+    private = scenario.private["bakery"]
     left = restrict_private_input(
-        "bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"}
+        "bakery", scenario.rules, private, set(scenario.agents) - {"house-1", "house-2"}
     )
     # Once house-1 has left, the constraint "branch" no longer applies to the agent "bakery". It applied only
     # because the two agents shared a battery.
-    assert own["group"]["name"] == "battery"
+    assert private["group"]["name"] == "battery"
     assert left["group"] is None
-    assert sorted(own["rows"]) == ["branch", "transformer"]
+    assert sorted(private["rows"]) == ["branch", "transformer"]
     assert list(left["rows"]) == ["transformer"]
     assert left["rows"]["transformer"]["groups"] == {}

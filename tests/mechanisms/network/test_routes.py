@@ -320,5 +320,7 @@ def test_families_go_round_the_agents_as_they_are_listed(names):
         {"backbone": {"edges": TRIANGLE}, "flows": flows},
     ):
         loaded = scenario_from_arguments(HUB, "unicast", environment=network | {"valuations": valuations})
-        families = {loaded.nodes.get(i, i): own["valuation"]["family"] for i, own in loaded.private.items()}
+        families = {
+            loaded.nodes.get(i, i): private["valuation"]["family"] for i, private in loaded.private.items()
+        }
         assert [families[name] for name in names] == valuations["families"]

@@ -42,7 +42,7 @@ def run_settlement(name, *overrides):
     parts, kinds = scenario.parts("test"), []
     ended = lockstep.run(
         {i: run_network_agent(p) for i, p in parts.items()},
-        {i: p.hears for i, p in parts.items()},
+        {i: p.in_neighbours for i, p in parts.items()},
         lambda round_, says: kinds.append(says[min(says)].kind),
     )
     contracts = judge.build_game_contracts(scenario.game())
@@ -125,10 +125,10 @@ def test_agent_that_misreports_its_settlement_guess_bears_the_cost():
         }
         return made
 
-    parts = scenario.parts("test")
+    configs = scenario.parts("test")
     ended = lockstep.run(
-        {i: run_network_agent(p, behave=lying if i == "a2" else None) for i, p in parts.items()},
-        {i: p.hears for i, p in parts.items()},
+        {i: run_network_agent(p, behave=lying if i == "a2" else None) for i, p in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
     )
     lied = ended.results
     assert {i: r.allocation for i, r in lied.items()} == {i: r.allocation for i, r in honest.items()}

@@ -29,12 +29,12 @@ class Road(Environment):
         speeds = np.random.default_rng(spec.seed).uniform(50.0, spec.environment.limit, len(graph)).tolist()
         return {agent: {"speed": speed} for agent, speed in zip(graph, speeds, strict=True)}
 
-    def resolve(self, spec, own):
+    def resolve(self, spec, private):
         return {}
 
     def optimum(self, game):
-        slowest = min(own["speed"] for own in game.own.values())
-        return {agent: [slowest] for agent in game.own}
+        slowest = min(private["speed"] for private in game.private.values())
+        return {agent: [slowest] for agent in game.private}
 
 
 class Convoy(Mechanism):

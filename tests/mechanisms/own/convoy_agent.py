@@ -15,7 +15,7 @@ class Pace:
     satisfied: bool = True
 
 
-def convoy(part, resume=None):
-    routes = yield from survey(part.agent)
-    (speed,) = yield from minimum((part.utility["speed"],), routes.diameter)
+def convoy(config, resume=None):
+    routes = yield from survey(config.agent)
+    (speed,) = yield from minimum((config.private["speed"],), routes.diameter)
     return Pace(speed, len(routes.agents), routes.diameter, routes.diameter)

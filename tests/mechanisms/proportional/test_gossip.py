@@ -23,9 +23,10 @@ def test_players_alone_find_the_equilibrium_of_a_convex_program(sums):
 @pytest.mark.extended(but=["tree"])
 @pytest.mark.parametrize("sums", ["gossip", "tree"])
 def test_everybody_holds_the_same_bits_of_the_price(sums):
-    parts = load_scenario(GOSSIP, [f"mechanism.sums={sums}", "stopping.tolerance=1e-3"]).parts("test")
+    configs = load_scenario(GOSSIP, [f"mechanism.sums={sums}", "stopping.tolerance=1e-3"]).parts("test")
     ended = lockstep.run(
-        {i: run_gossip_player(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_gossip_player(config) for i, config in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
     )
     assert len({result.total.hex() for result in ended.results.values()}) == 1
 

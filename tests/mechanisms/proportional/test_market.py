@@ -122,14 +122,14 @@ def test_roots_are_exact_to_the_last_bits(x, power):
 
 
 def test_negative_bids_and_prices_from_non_market_agents_are_rejected():
-    parts = load_scenario(LOG).parts("test")
-    resource, player = market_protocol(parts["market"]), market_protocol(parts["c0"])
+    configs = load_scenario(LOG).parts("test")
+    resource, player = market_protocol(configs["market"]), market_protocol(configs["c0"])
     opening = next(resource)
     assert opening.accepts((("consumer", 2.0), (0, 2**62)), "c0")
     assert not opening.accepts((("consumer", -2.0), (0, 2**62)), "c0")
     assert not opening.accepts((("resource", 2.0), (0, 2**62)), "c0")
     introduced = {
-        i: (("consumer" if i[0] == "c" else "supplier", 2.0 * (i[0] == "c")), (0, 2**62)) for i in parts
+        i: (("consumer" if i[0] == "c" else "supplier", 2.0 * (i[0] == "c")), (0, 2**62)) for i in configs
     }
     del introduced["market"]
     answer = resource.send(Heard(introduced))
@@ -144,11 +144,13 @@ def test_negative_bids_and_prices_from_non_market_agents_are_rejected():
 
 
 def test_agent_cut_off_from_the_market_reports_it():
-    parts = load_scenario(LOG, ["environment.suppliers=2"]).parts("test")
-    del parts["s0"]
-    hears = {i: tuple(j for j in part.hears if j in parts) for i, part in parts.items()}
+    configs = load_scenario(LOG, ["environment.suppliers=2"]).parts("test")
+    del configs["s0"]
+    in_neighbours = {
+        i: tuple(j for j in config.in_neighbours if j in configs) for i, config in configs.items()
+    }
     with pytest.raises(Exception, match="one supplier; the market needs 2"):
-        lockstep.run({i: market_protocol(part) for i, part in parts.items()}, hears)
+        lockstep.run({i: market_protocol(config) for i, config in configs.items()}, in_neighbours)
 
 
 @pytest.mark.parametrize(

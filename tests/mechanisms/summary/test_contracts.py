@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.mechanisms.summary.formulas import Literal, Message, spanning_tree
-from tests.node.instances import hears, named, random_graph
+from tests.node.instances import in_neighbours, named, random_graph
 from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem, PublicGoodsProblem
 from vicinal.mechanisms.summary._protocol.contracts import (
     AnchoredContract,
@@ -89,7 +89,9 @@ class Network:
             return tree, (yield from exchange_layouts(i, tree))
 
         self.trees, self.places = {}, {}
-        for i, (tree, place) in lockstep.run({i: prepare(i) for i in graph}, hears(graph)).results.items():
+        for i, (tree, place) in lockstep.run(
+            {i: prepare(i) for i in graph}, in_neighbours(graph)
+        ).results.items():
             self.trees[i], self.places[i] = tree, place
         self.terms = {i: compute_parameters(self.trees[i], own[i], rules, self.public) for i in self.agents}
         kind = (

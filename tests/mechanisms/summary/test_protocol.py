@@ -13,7 +13,7 @@ from benchmarks.lossy import Lossy
 from tests.harness.network import Network
 from tests.mechanisms.summary.formulas import spanning_tree
 from tests.mechanisms.summary.test_contracts import random_tree
-from tests.node.instances import erdos_renyi, hears, named, random_graph, ring, step, tree
+from tests.node.instances import erdos_renyi, in_neighbours, named, random_graph, ring, step, tree
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
 from vicinal.mechanisms.game.outcome import AllocationResult
@@ -82,20 +82,21 @@ def parts(graph, contract, family=quadratic, seed=0, record_every=0):
     goods = contract["features"] if "features" in contract else len(contract["capacities"])
     return {
         i: AgentConfig(i, "test", near, near, family(rng, goods), contract, record_every)
-        for i, near in hears(graph).items()
+        for i, near in in_neighbours(graph).items()
     }
 
 
 def played(all_parts, order=None):
     agents = sorted(all_parts) if order is None else order
     return run(
-        {i: run_summary_agent(all_parts[i]) for i in agents}, {i: p.hears for i, p in all_parts.items()}
+        {i: run_summary_agent(all_parts[i]) for i in agents},
+        {i: p.in_neighbours for i, p in all_parts.items()},
     )
 
 
 def optimum(all_parts):
-    contract = next(iter(all_parts.values())).contract
-    utilities = {i: build(part.utility) for i, part in all_parts.items()}
+    contract = next(iter(all_parts.values())).rules
+    utilities = {i: build(config.private) for i, config in all_parts.items()}
     if "features" in contract:
         return PublicGoodsProblem(contract["features"], utilities).optimum()
     return PrivateGoodsProblem(contract["capacities"], utilities).optimum()
@@ -198,7 +199,7 @@ def test_contraction_of_the_run_is_at_most_what_is_certified():
         if all(say.record and "residual" in say.record for say in says.values()):
             residuals.append(max(say.record["residual"] for say in says.values()))
 
-    ended = run({i: run_summary_agent(p) for i, p in all_parts.items()}, hears(graph), observe)
+    ended = run({i: run_summary_agent(p) for i, p in all_parts.items()}, in_neighbours(graph), observe)
     one = ended.results["n00"]
     worst = max(b / a for a, b in zip(residuals, residuals[one.diameter :], strict=False) if a > 1e-8)
     assert worst <= one.parameters["L"] * (1 + 1e-6)
@@ -213,7 +214,7 @@ def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit
     one = played(all_parts)
     for seed in range(2):
         order = [agents[k] for k in np.random.default_rng(seed).permutation(len(agents))]
-        log = step({i: run_summary_agent(all_parts[i]) for i in agents}, hears(graph), order)
+        log = step({i: run_summary_agent(all_parts[i]) for i in agents}, in_neighbours(graph), order)
         assert set(log.left.values()) == {one.rounds}
         assert {i: repr(r) for i, r in log.results.items()} == {i: repr(r) for i, r in one.results.items()}
 
@@ -231,7 +232,7 @@ def test_work_and_message_size_per_agent_do_not_grow_with_the_network():
             say = says["n03"]
             size[0] = max(size[0], len(codec.pack((say.body, dict(say.to)))))
 
-        run({i: run_summary_agent(p) for i, p in all_parts.items()}, hears(graph), observe)
+        run({i: run_summary_agent(p) for i, p in all_parts.items()}, in_neighbours(graph), observe)
         longest[n] = size[0]
     assert longest[511] <= longest[15] + 40  # sums over more agents take a few more bytes
 
@@ -250,7 +251,7 @@ def test_max_rounds_stops_all_agents_unconverged():
 @pytest.mark.parametrize("variant", ["anchored", "plain"])
 def test_resuming_from_any_snapshot_repeats_its_message_and_result(variant):
     graph = GRAPHS["tree"]
-    all_parts, listens = parts(graph, rules(variant, tolerance=1e-2), log_cosh, 1), hears(graph)
+    all_parts, listens = parts(graph, rules(variant, tolerance=1e-2), log_cosh, 1), in_neighbours(graph)
     expected = played(all_parts)
     protocols = {i: run_summary_agent(p) for i, p in all_parts.items()}
     says = {i: next(g) for i, g in protocols.items()}
@@ -279,7 +280,7 @@ def test_resuming_from_any_snapshot_repeats_its_message_and_result(variant):
 
 def test_every_round_has_a_validator_that_accepts_the_sent_messages():
     graph = GRAPHS["er"]
-    all_parts, listens = parts(graph, rules(goods=2), seed=1), hears(graph)
+    all_parts, listens = parts(graph, rules(goods=2), seed=1), in_neighbours(graph)
     protocols = {i: run_summary_agent(p) for i, p in all_parts.items()}
     says, kinds = {i: next(g) for i, g in protocols.items()}, set()
     while says:
@@ -304,7 +305,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
     graph = GRAPHS["er"]
     from vicinal.node.consensus.spanning_tree import tree_sum
 
-    trees = run({i: tree_sum(i, (1.0,)) for i in graph}, hears(graph)).results
+    trees = run({i: tree_sum(i, (1.0,)) for i in graph}, in_neighbours(graph)).results
     says = {i: next(exchange_layouts(i, trees[i])) for i in graph}
     for i, say in says.items():
         for j in graph[i]:
@@ -355,7 +356,7 @@ def test_asynchronous_allocation_meets_the_tolerance_and_all_stop_together(graph
 @pytest.mark.extended("takes over a quarter of a second")
 def test_resuming_an_asynchronous_run_from_a_snapshot_repeats_its_messages():
     graph = GRAPHS["tree"]
-    given, listens = parts(graph, rules(tolerance=1e-3), log_cosh, 1), hears(graph)
+    given, listens = parts(graph, rules(tolerance=1e-3), log_cosh, 1), in_neighbours(graph)
 
     def fresh():
         return Lossy({i: run_summary_agent_async(p) for i, p in given.items()}, listens, 0.2, 5, delay=2)

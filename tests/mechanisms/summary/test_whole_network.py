@@ -78,7 +78,7 @@ def test_the_optimum_equals_that_of_the_general_solver(seed):
 
 
 def test_an_invalid_curvature_is_still_reported_with_its_agent():
-    parts = load_scenario("summary-tree-31").parts("run")
-    parts["a07"] = replace(parts["a07"], utility={**parts["a07"].utility, "theta": [-99.0]})
+    configs = load_scenario("summary-tree-31").parts("run")
+    configs["a07"] = replace(configs["a07"], private={**configs["a07"].private, "theta": [-99.0]})
     with pytest.raises(ValueError, match=r"agent a07: -v'' in \[198, 198\]"):
-        next(block_of(parts))
+        next(block_of(configs))

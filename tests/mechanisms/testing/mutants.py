@@ -22,13 +22,16 @@ def builder(contract=PrivateGoods, capacity=CAPACITY, xi=0.95, margin=1.02):
     The parameter delta is ``margin`` * N * a / 2, for N agents whose largest inverse curvature is a.
     """
 
-    def build(hears, utilities):
-        routes = samples.routes(hears)
+    def build(in_neighbours, utilities):
+        routes = samples.routes(in_neighbours)
         a = max(1 / float(u.curvature[0].min()) for u in utilities.values())
-        delta = margin * len(hears) * a / 2
+        delta = margin * len(in_neighbours) * a / 2
         goods = next(iter(utilities.values())).goods
         capacities = [capacity, -3.0][:goods]
-        built = {i: contract(routes[i], hears[i], utilities[i], capacities, xi, delta) for i in hears}
+        built = {
+            i: contract(routes[i], in_neighbours[i], utilities[i], capacities, xi, delta)
+            for i in in_neighbours
+        }
         for one in built.values():
             one.everybody = built
         return built
@@ -83,9 +86,9 @@ class CallCountingTax(Mutant):
 
 
 class WritesIntoWhatItHears(Mutant):
-    def view(self, said):
-        result = super().view(said)
-        for message in said.values():
+    def view(self, messages):
+        result = super().view(messages)
+        for message in messages.values():
             message[-1] = 0.0
         return result
 
@@ -131,15 +134,17 @@ class RaisesOnOddBodies(Mutant):
 class ReadsNonNeighbour(Mutant):
     """A mutant that reads a non-neighbour's message, without any effect on its results."""
 
-    def view(self, said):
-        stranger = next(j for j in sorted(self.everybody) if j not in said and self.everybody[j] is not self)
-        return replace(super().view(said), own=super().view(said).own + 0.0 * said[stranger][0])
+    def view(self, messages):
+        stranger = next(
+            j for j in sorted(self.everybody) if j not in messages and self.everybody[j] is not self
+        )
+        return replace(super().view(messages), own=super().view(messages).own + 0.0 * messages[stranger][0])
 
 
 class ReadsItsOwnMessage(Mutant):
-    def view(self, said):
+    def view(self, messages):
         me = next(i for i in self.everybody if self.everybody[i] is self)
-        return replace(super().view(said), own=super().view(said).own + 0.0 * said[me][0])
+        return replace(super().view(messages), own=super().view(messages).own + 0.0 * messages[me][0])
 
 
 class SharesState(Mutant):
@@ -149,8 +154,8 @@ class SharesState(Mutant):
 
     seen = 0.0
 
-    def view(self, said):
-        result = super().view(said)
+    def view(self, messages):
+        result = super().view(messages)
         self.seen = float(result.demands[0])
         return result
 
@@ -168,9 +173,9 @@ class RemembersItsMessage(Mutant):
         self.before = float(message[0, 0])
         return super().outcome(message, view)
 
-    def view(self, said):
+    def view(self, messages):
         self.before = 0.0
-        return super().view(said)
+        return super().view(messages)
 
     def best_response(self, view):
         return super().best_response(view) * (1 + 1e-14 * (self.before != 0))
@@ -381,8 +386,8 @@ class EqualSplit(Plain):
         self.utility, self.share = utility, np.array(capacities) / len(routes.agents)
         self.neighbours = neighbours
 
-    def view(self, said):
-        return [said[j].copy() for j in self.neighbours]
+    def view(self, messages):
+        return [messages[j].copy() for j in self.neighbours]
 
     def best_response(self, view):
         return self.opening()
@@ -403,8 +408,8 @@ class PriceTakersMarket(Plain):
         self.utility, self.capacity = utility, np.array(capacities)
         self.neighbours, self.agents = neighbours, len(routes.agents)
 
-    def view(self, said):
-        return sum(said[j][0] for j in self.neighbours)
+    def view(self, messages):
+        return sum(messages[j][0] for j in self.neighbours)
 
     def price(self, own, others):
         return self.slope * (own + others - self.capacity) + 10.0

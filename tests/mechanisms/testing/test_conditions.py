@@ -33,8 +33,8 @@ class PeeksIntoOtherViews(mutants.Mutant):
 
     seen = 0.0
 
-    def view(self, said):
-        view = super().view(said)
+    def view(self, messages):
+        view = super().view(messages)
         self.seen = float(view.demands[0])
         others = sum(other.seen for other in self.everybody.values() if other is not self)
         return replace(view, demands=view.demands + 1e-9 * others)
@@ -97,9 +97,9 @@ def result():
     return play_whole("maxmin").judge()
 
 
-@pytest.mark.parametrize("attribute", [None, "hash", "utilities", "rules"])
+@pytest.mark.parametrize("attribute", [None, "hash", "private", "rules"])
 def test_a_scenario_that_changes_when_it_is_saved(loaded, attribute):
-    kept = {name: getattr(loaded, name) for name in ("hash", "utilities", "rules", "resolved")}
+    kept = {name: getattr(loaded, name) for name in ("hash", "private", "rules", "resolved")}
     changed = SimpleNamespace(**kept | ({attribute: "another"} if attribute else {}))
     assert scenario_checks._check_saved_scenario_reloads(changed).broken == bool(attribute)
 

@@ -17,7 +17,7 @@ both_signs = pytest.mark.parametrize("sign", [1.0, -1.0])
 @pytest.mark.parametrize("reply", [[[0.0, 0.0]], np.array([[0.0, np.inf]])], ids=["list", "infinite"])
 def test_a_malformed_response_skips_all_other_checks(reply):
     toy = make_instance(best_response=lambda self, view: reply)
-    report = check_mechanism(toy.build, toy.hears, toy.utilities)
+    report = check_mechanism(toy.build, toy.in_neighbours, toy.utilities)
     assert (report.broken, report.unchecked) == (("well formed",), tuple(CONTRACT_CHECKS)[1:])
 
 
@@ -57,8 +57,10 @@ def test_an_agent_may_send_a_message_without_rows():
 
 
 def test_looking_up_a_name_that_is_no_agent_reads_no_stranger():
-    assert not check_toy("distributed", view=lambda self, said: said.get("nobody")).broken
-    assert check_toy("distributed", view=lambda self, said: said.get("c")).number == 2  # a, and c itself
+    assert not check_toy("distributed", view=lambda self, messages: messages.get("nobody")).broken
+    assert (
+        check_toy("distributed", view=lambda self, messages: messages.get("c")).number == 2
+    )  # a, and c itself
 
 
 @both_signs
@@ -83,7 +85,7 @@ def test_the_distance_from_a_fixed_point_is_relative_to_the_largest_entry(sign):
 )
 def test_a_gain_is_relative_to_the_largest_term_of_the_payoff(amount, price, tax, largest):
     members = {"price": lambda self, m: (price, 0.0), "tax": lambda self, m: tax - (not m.any())}
-    finding = check_toy("no profitable deviation", hears=PAIR, allocation=(amount, 0.0), **members)
+    finding = check_toy("no profitable deviation", in_neighbours=PAIR, allocation=(amount, 0.0), **members)
     assert finding.number == 1 / largest
 
 
@@ -99,12 +101,14 @@ def test_a_deviation_counts_if_all_neighbours_accept_it(refusing, gain):
 
 def test_drawn_messages_are_tried_as_deviations():
     members = {"draw": lambda agent, rng: np.full((1, 2), 0.123), "tax": lambda self, m: m[0, 0] != 0.123}
-    assert check_toy("no profitable deviation", hears=PAIR, **members).number == 1
+    assert check_toy("no profitable deviation", in_neighbours=PAIR, **members).number == 1
 
 
 def test_a_message_of_another_shape_is_no_deviation():
     rows = property(lambda self: 2 if self.agent == "a" else 3)
-    assert not check_toy("no profitable deviation", hears=PAIR, rows=rows, tax=lambda self, m: len(m)).broken
+    assert not check_toy(
+        "no profitable deviation", in_neighbours=PAIR, rows=rows, tax=lambda self, m: len(m)
+    ).broken
 
 
 @pytest.mark.parametrize(
@@ -116,12 +120,12 @@ def test_a_payoff_that_is_convex_in_only_one_direction_is_found(direction):
     def tax(self, message):
         return np.square(message).sum() - 1.001 * (direction @ message.ravel()) ** 2
 
-    assert check_toy("concave", hears=PAIR, rows=len(direction) // 2, tax=tax).broken
+    assert check_toy("concave", in_neighbours=PAIR, rows=len(direction) // 2, tax=tax).broken
 
 
 @both_signs
 def test_rounding_in_a_large_linear_payoff_is_no_convexity(sign):
-    assert not check_toy("concave", hears=PAIR, tax=lambda self, m: sign * 1e12 + m.sum()).broken
+    assert not check_toy("concave", in_neighbours=PAIR, tax=lambda self, m: sign * 1e12 + m.sum()).broken
 
 
 def test_concavity_and_contraction_are_needed_only_among_valid_messages():
@@ -129,7 +133,7 @@ def test_concavity_and_contraction_are_needed_only_among_valid_messages():
         return max(message[0, 0] - 1, 0.0)
 
     members = {
-        "hears": PAIR,
+        "in_neighbours": PAIR,
         "rows": 2,
         "accepts": lambda self, body, src: not excess(body),
         "draw": lambda agent, rng: np.full((2, 2), 0.95),
@@ -143,14 +147,16 @@ def test_concavity_and_contraction_are_needed_only_among_valid_messages():
 def test_a_linear_response_contracts_by_the_maximum_norm_of_its_matrix():
     matrix = np.random.default_rng(0).uniform(-0.1, 0.1, (24, 24))
     members = {"rows": 12, "best_response": lambda self, view: (matrix @ view.ravel()).reshape(12, 2)}
-    finding = check_toy("contraction", hears=PAIR, contraction=Contraction(0.5), **members)
+    finding = check_toy("contraction", in_neighbours=PAIR, contraction=Contraction(0.5), **members)
     assert (finding.number, finding.broken) == (pytest.approx(np.linalg.norm(matrix, np.inf)), True)
 
 
 @pytest.mark.parametrize("matrix", [[[0.5, -0.3], [-0.2, 0.4]], [[0.0, -0.3], [0.0, 0.4]]])
 def test_in_the_block_norm_it_contracts_by_the_spectral_norm(matrix):
     members = {"rows": 3, "best_response": lambda self, view: np.diag([0.0, 1.0, 0.5]) @ view @ matrix}
-    finding = check_toy("contraction", hears=PAIR, contraction=Contraction(0.9, block=True), **members)
+    finding = check_toy(
+        "contraction", in_neighbours=PAIR, contraction=Contraction(0.9, block=True), **members
+    )
     assert finding.number == pytest.approx(np.linalg.norm(matrix, 2), rel=1e-9)
 
 

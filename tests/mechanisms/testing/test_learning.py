@@ -30,9 +30,9 @@ class Halving:
     def __init__(self):
         self.memory, self.newest = {}, {}
 
-    def update(self, said):
-        self.newest = {j: message.copy() for j, message in said.items()}
-        self.memory = {j: (message + self.memory.get(j, message)) / 2 for j, message in said.items()}
+    def update(self, messages):
+        self.newest = {j: message.copy() for j, message in messages.items()}
+        self.memory = {j: (message + self.memory.get(j, message)) / 2 for j, message in messages.items()}
         return self.memory
 
     def spread(self, agent):
@@ -46,14 +46,14 @@ class Halving:
 
 
 class ForgetsANeighbour(Halving):
-    def update(self, said):
-        belief = super().update(said)
+    def update(self, messages):
+        belief = super().update(messages)
         return {j: belief[j] for j in sorted(belief)[:1]}
 
 
 class Single(Halving):
-    def update(self, said):
-        return {j: message.astype(np.float32) for j, message in super().update(said).items()}
+    def update(self, messages):
+        return {j: message.astype(np.float32) for j, message in super().update(messages).items()}
 
 
 class SharesMemory(Cournot):
@@ -64,29 +64,30 @@ class SharesMemory(Cournot):
 
     last: dict = {}  # noqa: RUF012 - the shared state is the deliberate defect
 
-    def update(self, said):
+    def update(self, messages):
         belief = {
-            j: (message + self.last.get((j, message.shape), message)) / 2 for j, message in said.items()
+            j: (message + self.last.get((j, message.shape), message)) / 2 for j, message in messages.items()
         }
-        self.last.update({(j, message.shape): message.copy() for j, message in said.items()})
+        self.last.update({(j, message.shape): message.copy() for j, message in messages.items()})
         return belief
 
 
 class Dice(Halving):
     rng = np.random.default_rng()
 
-    def update(self, said):
+    def update(self, messages):
         # Keep the noise tiny, so that this faulty rule still passes the check that beliefs lie in the convex
         # hull of past messages.
         return {
-            j: message - 1e-14 * self.rng.random() * message for j, message in super().update(said).items()
+            j: message - 1e-14 * self.rng.random() * message
+            for j, message in super().update(messages).items()
         }
 
 
 class WritesIntoWhatItHears(Halving):
-    def update(self, said):
-        belief = {j: message.copy() for j, message in super().update(said).items()}
-        for message in said.values():
+    def update(self, messages):
+        belief = {j: message.copy() for j, message in super().update(messages).items()}
+        for message in messages.values():
             message *= 0.5
         return belief
 
@@ -96,15 +97,15 @@ class MutatesReceivedArrays(Halving):
     place.
     """
 
-    def update(self, said):
-        self.newest = {j: message.copy() for j, message in said.items()}
-        for j, message in said.items():
+    def update(self, messages):
+        self.newest = {j: message.copy() for j, message in messages.items()}
+        for j, message in messages.items():
             if j in self.memory:
                 self.memory[j] += message
                 self.memory[j] /= 2
             else:
                 self.memory[j] = message
-        return {j: self.memory[j].copy() for j in said}
+        return {j: self.memory[j].copy() for j in messages}
 
     def restore(self, state):
         self.memory = {j: message.copy() for j, message in state.items()}
@@ -119,9 +120,11 @@ class Extrapolates(Cournot):
     def __init__(self):
         self.before = {}
 
-    def update(self, said):
-        belief = {j: message + 0.3 * (message - self.before.get(j, message)) for j, message in said.items()}
-        self.before = {j: message.copy() for j, message in said.items()}
+    def update(self, messages):
+        belief = {
+            j: message + 0.3 * (message - self.before.get(j, message)) for j, message in messages.items()
+        }
+        self.before = {j: message.copy() for j, message in messages.items()}
         return belief
 
     def state(self):
@@ -139,11 +142,11 @@ class Stubborn(Halving):
     def __init__(self):
         self.memory = {}
 
-    def update(self, said):
-        self.newest = {j: message.copy() for j, message in said.items()}
-        for j, message in said.items():
+    def update(self, messages):
+        self.newest = {j: message.copy() for j, message in messages.items()}
+        for j, message in messages.items():
             self.memory.setdefault(j, message.copy())
-        return {j: 0.75 * message + 0.25 * self.memory[j] for j, message in said.items()}
+        return {j: 0.75 * message + 0.25 * self.memory[j] for j, message in messages.items()}
 
 
 class Forgetful(Halving):
@@ -202,8 +205,8 @@ def test_a_state_of_other_than_plain_values_is_refused():
 
 def test_a_dynamic_that_never_learns_does_not_converge():
     class Deaf(Cournot):
-        def update(self, said):
-            return {j: np.zeros(message.shape) for j, message in said.items()}
+        def update(self, messages):
+            return {j: np.zeros(message.shape) for j, message in messages.items()}
 
     broken = check_learning(Deaf).broken
     assert {"adaptive", "converges"} <= set(broken)
@@ -212,8 +215,12 @@ def test_a_dynamic_that_never_learns_does_not_converge():
 def test_check_uses_the_given_contracts():
     from tests.mechanisms.testing.mutants import builder
 
-    hears = samples.ring(4)
-    play = {"build": builder(), "hears": hears, "utilities": samples.quadratics(hears, eta=5.0)}
+    in_neighbours = samples.ring(4)
+    play = {
+        "build": builder(),
+        "in_neighbours": in_neighbours,
+        "utilities": samples.quadratics(in_neighbours, eta=5.0),
+    }
     check_learning(Cournot, **play).raise_if_broken()
     # Three rounds are too few to converge on this instance, so the report fails unless the convergence check
     # is skipped.

@@ -20,9 +20,9 @@ def distorting(change, spread=lambda rounds: 0.0):
     class Rule(Cournot):
         rounds = 0
 
-        def update(self, said):
+        def update(self, messages):
             self.rounds += 1
-            return said | {"n01": change(said["n01"])}
+            return messages | {"n01": change(messages["n01"])}
 
         def spread(self, agent):
             return spread(self.rounds)
@@ -51,16 +51,16 @@ def test_one_wrong_belief_makes_a_rule_malformed(change):
 
 def test_a_belief_about_a_stranger_makes_a_rule_malformed():
     class Invents(Cournot):
-        def update(self, said):
-            return said | {"nobody": said["n01"]}
+        def update(self, messages):
+            return messages | {"nobody": messages["n01"]}
 
     assert checks.check_beliefs_well_formed(Invents, 0).broken
 
 
 def test_a_removed_message_counts_as_modified():
     class Consumes(Cournot):
-        def update(self, said):
-            return {"n01": said.pop("n01"), **said}
+        def update(self, messages):
+            return {"n01": messages.pop("n01"), **messages}
 
     assert checks.check_history_unmodified(Consumes, 0).broken
 
@@ -96,8 +96,8 @@ def test_a_belief_within_the_range_of_each_entry_can_be_outside_the_hull():
 @pytest.mark.parametrize("seed", range(4))
 def test_three_halvings_leave_an_eighth_of_the_old_belief(seed):
     class HalvesForOneSender(Halving):
-        def update(self, said):
-            return said | {"n01": super().update(said)["n01"]}
+        def update(self, messages):
+            return messages | {"n01": super().update(messages)["n01"]}
 
     assert checks.check_learns_repeated_message(HalvesForOneSender, seed, 3).number == pytest.approx(1 / 8)
 
@@ -121,7 +121,7 @@ def test_convergence_is_the_fraction_of_the_largest_distance_that_remains(sign):
     toy = make_instance(
         PAIR,
         opening=lambda self: np.ones((1, 2)),
-        view=lambda self, said: said[PAIR[self.agent][0]],
+        view=lambda self, messages: messages[PAIR[self.agent][0]],
         best_response=lambda self, view: (view + nash) / 2,
     )
     assert (
@@ -134,4 +134,4 @@ def test_contracts_without_an_equilibrium_are_refused(monkeypatch):
     monkeypatch.setattr(equilibrium, "_MAX_FINAL_ROUNDS", 5)
     toy = make_instance(PAIR, best_response=lambda self, view: view + 1)
     with pytest.raises(ValueError, match="no Nash message"):
-        check_learning(Cournot, build=toy.build, hears=PAIR)
+        check_learning(Cournot, build=toy.build, in_neighbours=PAIR)

@@ -18,28 +18,30 @@ TREE = samples.binary_tree(5)
 PATH = samples.binary_tree(3)
 
 
-def instance(build, hears, goods=1, seed=0):
-    utilities = samples.quadratics(hears, goods, eta=5.0, seed=seed)
+def instance(build, in_neighbours, goods=1, seed=0):
+    utilities = samples.quadratics(in_neighbours, goods, eta=5.0, seed=seed)
     problem = Shares([CAPACITY, -3.0][:goods])
-    found = Instance(build, hears, utilities, problem, None, seed, None, build(hears, utilities))
+    found = Instance(
+        build, in_neighbours, utilities, problem, None, seed, None, build(in_neighbours, utilities)
+    )
     return found, find_nash(found)[0]
 
 
-def check(contract, hears=TREE, goods=1, **options):
+def check(contract, in_neighbours=TREE, goods=1, **options):
     build = options.pop("build", builder(contract))
-    utilities = samples.quadratics(hears, goods, eta=5.0)
-    return check_mechanism(build, hears, utilities, Shares([CAPACITY, -3.0][:goods]), **options)
+    utilities = samples.quadratics(in_neighbours, goods, eta=5.0)
+    return check_mechanism(build, in_neighbours, utilities, Shares([CAPACITY, -3.0][:goods]), **options)
 
 
 @pytest.mark.extended(but=["complete-2"])
 @pytest.mark.parametrize("goods", [1, 2])
 @pytest.mark.parametrize(
-    "hears",
+    "in_neighbours",
     [TREE, samples.ring(5), samples.star(4), samples.complete(3), ONE_WAY],
     ids=["tree", "ring", "star", "complete", "one-way"],
 )
-def test_private_goods_pass_all_checks(hears, goods):
-    report = check(PrivateGoods, hears, goods)
+def test_private_goods_pass_all_checks(in_neighbours, goods):
+    report = check(PrivateGoods, in_neighbours, goods)
     report.raise_if_broken()
     assert report.unchecked == ("contraction",)
 
@@ -106,8 +108,8 @@ def test_reading_hidden_state_is_distinguished_from_nondeterminism():
 def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages():
     _, nash = instance(builder(xi=0.99), PATH)
 
-    def build(hears, utilities):
-        built = builder(mutants.BiasedResponse, xi=0.99)(hears, utilities)
+    def build(in_neighbours, utilities):
+        built = builder(mutants.BiasedResponse, xi=0.99)(in_neighbours, utilities)
         for i, contract in built.items():
             contract.nash = nash[i]
         return built
@@ -119,8 +121,8 @@ def test_best_response_correct_only_at_equilibrium_is_caught_by_random_messages(
 def test_a_prize_at_the_nash_message_only_is_caught_there():
     honest, nash = instance(builder(), PATH)
 
-    def build(hears, utilities):
-        built = builder(mutants.PaysForSilence)(hears, utilities)
+    def build(in_neighbours, utilities):
+        built = builder(mutants.PaysForSilence)(in_neighbours, utilities)
         for i, contract in built.items():
             contract.quiet_at = honest.view(i, nash)
         return built
@@ -156,15 +158,15 @@ def test_overallocation_is_infeasible():
     assert report.broken == ("feasible",)
 
 
-def certificate(hears, xi, goods=1):
+def certificate(in_neighbours, xi, goods=1):
     """Return the theoretical bound on the contraction factor of best responses in the private-goods
     mechanism.
 
     The bound is in the maximum norm, and assumes one good and known curvatures.
     """
-    routes, utilities = samples.routes(hears), samples.quadratics(hears, goods, eta=5.0)
+    routes, utilities = samples.routes(in_neighbours), samples.quadratics(in_neighbours, goods, eta=5.0)
     a = {i: float(1 / u.curvature[0][0]) for i, u in utilities.items()}
-    n, delta = len(hears), 1.02 * len(hears) * max(a.values()) / 2
+    n, delta = len(in_neighbours), 1.02 * len(in_neighbours) * max(a.values()) / 2
     rows = [
         (xi ** -r.exponents()).sum() * abs(1 / (n - 1) - a[i] / delta) + xi**-r.echo * a[i] / delta
         for i, r in routes.items()
@@ -173,16 +175,16 @@ def certificate(hears, xi, goods=1):
 
 
 @pytest.mark.extended(only=["tree"])
-@pytest.mark.parametrize("hears", [TREE, ONE_WAY], ids=["tree", "one-way"])
-def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
-    bound = certificate(hears, 0.995)
+@pytest.mark.parametrize("in_neighbours", [TREE, ONE_WAY], ids=["tree", "one-way"])
+def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(in_neighbours):
+    bound = certificate(in_neighbours, 0.995)
     assert bound < 1
     build = builder(xi=0.995)
-    report = check(None, hears, build=build, contraction=Contraction(bound))
+    report = check(None, in_neighbours, build=build, contraction=Contraction(bound))
     report.raise_if_broken()
     # The check finds the direction that contracts least, so the measured factor equals the theoretical bound.
     assert report["contraction"].number == pytest.approx(bound, rel=1e-9)
-    report = check(None, hears, build=build, contraction=Contraction(bound * (1 - 1e-6)))
+    report = check(None, in_neighbours, build=build, contraction=Contraction(bound * (1 - 1e-6)))
     assert report.broken == ("contraction",)
 
 

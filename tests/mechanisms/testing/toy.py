@@ -29,8 +29,8 @@ class Toy(Plain):
     def accepts(self, body, src):
         return True
 
-    def view(self, said):
-        return next(iter(said.values()))
+    def view(self, messages):
+        return next(iter(messages.values()))
 
     def best_response(self, view):
         return self.opening() + NASH[self.agent]
@@ -45,15 +45,15 @@ class Toy(Plain):
         return Outcome(np.array(self.allocation), np.array(self.price(message)), float(self.tax(message)))
 
 
-def make_instance(hears=PATH, **members):
+def make_instance(in_neighbours=PATH, **members):
     """Return toy agents with the utility -|x|^2, whose contract has these members replaced."""
     contract = type("Toy", (Toy,), members)
-    utilities = dict.fromkeys(hears, Quadratic(-np.ones(2), np.zeros(2)))
+    utilities = dict.fromkeys(in_neighbours, Quadratic(-np.ones(2), np.zeros(2)))
 
-    def build(hears, utilities):
-        return {agent: contract(agent) for agent in hears}
+    def build(in_neighbours, utilities):
+        return {agent: contract(agent) for agent in in_neighbours}
 
-    return Instance(build, hears, utilities, None, None, 0, None, build(hears, utilities))
+    return Instance(build, in_neighbours, utilities, None, None, 0, None, build(in_neighbours, utilities))
 
 
 def check_toy(name, *, problem=None, nash=None, contraction=None, draw=None, **members):
@@ -65,6 +65,6 @@ def check_toy(name, *, problem=None, nash=None, contraction=None, draw=None, **m
         "draw": draw,
         "without": CONTRACT_CHECKS.keys() - {name},
     }
-    finding = check_mechanism(toy.build, toy.hears, toy.utilities, problem, **options)[name]
+    finding = check_mechanism(toy.build, toy.in_neighbours, toy.utilities, problem, **options)[name]
     assert finding.number is not None, finding.reason
     return finding

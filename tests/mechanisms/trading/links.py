@@ -62,9 +62,9 @@ def play(loaded):
         if row:
             rounds.append(row)
 
-    parts = loaded.parts("test")
-    protocols = {i: protocol_of(part) for i, part in parts.items()}
-    ended = lockstep.run(protocols, {i: part.hears for i, part in parts.items()}, observe)
+    configs = loaded.parts("test")
+    protocols = {i: protocol_of(config) for i, config in configs.items()}
+    ended = lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()}, observe)
     return ended, rounds
 
 

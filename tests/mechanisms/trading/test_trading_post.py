@@ -169,7 +169,7 @@ def test_all_stop_at_an_exact_equilibrium_with_free_links(tmp_path, name, respon
     loaded = scenario(tmp_path, name, -0.5, response=response, tolerance=1e-10)
     ended, _ = play(loaded)
     game = loaded.game()
-    post = CentralTradingPost(optimum.link_capacities(game.own), optimum.reachable_needs(game), -0.5)
+    post = CentralTradingPost(optimum.link_capacities(game.private), optimum.reachable_needs(game), -0.5)
     bids = {i: dict(ended.results[i].costs) for i in post.needs}
     assert post.is_equilibrium(bids, 1e-9)
     assert post.is_certified(bids, 1e-9)
@@ -178,7 +178,7 @@ def test_all_stop_at_an_exact_equilibrium_with_free_links(tmp_path, name, respon
 
 def test_the_value_of_the_dual_program_never_rises_with_curvature(tmp_path):
     loaded = scenario(tmp_path, "rand10x8", 0.5, response="curvature", environment={"opening": 3})
-    links, needs = optimum.link_capacities(loaded.utilities), optimum.reachable_needs(loaded.game())
+    links, needs = optimum.link_capacities(loaded.private), optimum.reachable_needs(loaded.game())
     from vicinal.mechanisms.trading._protocol.bids import affordable_bandwidth, split_budget
     from vicinal.mechanisms.trading._protocol.price_rules import BidderDemand, PredictedDemandPriceRule
 
@@ -289,4 +289,4 @@ def test_a_resolved_scenario_means_the_same_run(tmp_path):
     again = tmp_path / "resolved.json"
     again.write_text(json.dumps(loaded.resolved()), "utf-8")
     assert load_scenario(again).hash == loaded.hash
-    assert load_scenario(again).utilities == loaded.utilities
+    assert load_scenario(again).private == loaded.private

@@ -103,7 +103,7 @@ def test_nobody_pays_more_than_in_the_market(scenario):
 
 
 def test_a_relay_that_inflates_its_sums_keeps_its_own_tax():
-    parts = scenario_from_arguments(problems.two_links()).game().parts("run")
+    configs = scenario_from_arguments(problems.two_links()).game().parts("run")
 
     def inflate(protocol):
         say = next(protocol)
@@ -116,22 +116,22 @@ def test_a_relay_that_inflates_its_sums_keeps_its_own_tax():
                 return stop.value
 
     protocols = {
-        i: inflate(protocol_of(part)) if i == "b" else protocol_of(part) for i, part in parts.items()
+        i: inflate(protocol_of(config)) if i == "b" else protocol_of(config) for i, config in configs.items()
     }
-    altered = lockstep.run(protocols, {i: part.in_neighbours for i, part in parts.items()}).results
+    altered = lockstep.run(protocols, {i: config.in_neighbours for i, config in configs.items()}).results
     honest = play(problems.two_links()).results
     assert altered["b"].tax == honest["b"].tax
     assert altered["a"].tax == pytest.approx(honest["a"].tax + 10)
 
 
 def test_a_huge_own_part_does_not_round_the_others_sum_away():
-    hears = {"a": "bcd", "b": "ae", "c": "a", "d": "a", "e": "b"}
+    in_neighbours = {"a": "bcd", "b": "ae", "c": "a", "d": "a", "e": "b"}
     own = {"a": 1.0, "b": 1e30, "c": 2.0, "d": 4.0, "e": 8.0}
 
     def protocol(me):
         return (yield from combine_others((yield from convergecast(me)), np.array([own[me]])))
 
-    sums = lockstep.run({i: protocol(i) for i in hears}, hears).results
+    sums = lockstep.run({i: protocol(i) for i in in_neighbours}, in_neighbours).results
     assert {i: x for i, (x,) in sums.items()} == dict.fromkeys("acde", 1e30) | {"b": 15.0}
 
 

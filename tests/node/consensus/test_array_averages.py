@@ -49,7 +49,7 @@ def test_in_pairwise_gossip_each_agent_picks_one_neighbour_and_some_pick_each_ot
     for edges in draw_edges(20, pairwise=True):
         assert sorted(i for i, _ in edges) == list(GRAPH)
         assert any((j, i) in edges for i, j in edges)
-    alone = replace(configure("ratio", {}, seed=1, pairwise=True)["a"], hears=(), heard_by=())
+    alone = replace(configure("ratio", {}, seed=1, pairwise=True)["a"], in_neighbours=(), out_neighbours=())
     assert EdgeSchedule(alone).recipients_in_round(0) == ()
 
 

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from tests.node.consensus.test_vectorised_forms import format_bits
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 from tests.node.stepping import join_blocks, trace
 from vicinal.interface.registry import block_of
 from vicinal.mechanisms.consensus._protocol import vectorised
@@ -59,7 +59,7 @@ def compare_with_single_agents(graph, configs, groups, stride):
 @pytest.mark.parametrize("seed", range(40))
 def test_metropolis_on_arrays_has_the_bits_of_single_agents(seed):
     rng = random.Random(seed)
-    graph = hears(random_graph(rng.randint(2, 4 + seed // 5), seed, directed=False))
+    graph = in_neighbours(random_graph(rng.randint(2, 4 + seed // 5), seed, directed=False))
     private = draw_inputs(rng, graph, rng.choice([1, 1, 2, 16]))
     rules = rng.choice([{"accelerate": True}, {"accelerate": True}, {"rho": 0.8}, {}])
     if "accelerate" not in rules or rng.random() < 0.6:
@@ -90,7 +90,7 @@ def test_relays_lack_an_estimate_at_first_and_their_placeholders_do_not_widen_th
 @pytest.mark.parametrize("seed", range(8))
 def test_a_whole_graph_catches_up_on_its_stopping_rule_however_rarely_messages_are_read(seed, rule):
     rng = random.Random(seed)
-    graph = hears(random_graph(4 + seed, seed, directed=False))
+    graph = in_neighbours(random_graph(4 + seed, seed, directed=False))
     stopping = RELATIVE | {"rule": rule, "detect_stall": True}
     primitive = ["ratio", "flow", "metropolis"][seed % 3]
     configs = configure(graph, draw_inputs(rng, graph, 1), primitive=primitive, stopping=stopping)

@@ -44,9 +44,11 @@ def check_mass(net, x):
 @pytest.mark.parametrize("graph", ["tree", "er"])
 @pytest.mark.parametrize(("loss", "delay", "twice"), [(0.0, 0, 0.0), (0.3, 10, 0.2), (0.5, 3, 0.0)])
 def test_ratio_keeps_every_agents_mass_after_every_step(graph, loss, delay, twice):
-    hears = network(graph)
-    x = inputs(hears, 1)
-    net = Lossy({i: ratio(x[i], hears[i]) for i in hears}, hears, loss, 1, delay, twice)
+    in_neighbours = network(graph)
+    x = inputs(in_neighbours, 1)
+    net = Lossy(
+        {i: ratio(x[i], in_neighbours[i]) for i in in_neighbours}, in_neighbours, loss, 1, delay, twice
+    )
     for _ in range(80):
         net.step()
         check_mass(net, x)
@@ -56,9 +58,16 @@ def test_ratio_keeps_every_agents_mass_after_every_step(graph, loss, delay, twic
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 @pytest.mark.parametrize("seed", range(3))
 def test_loss_delay_order_and_duplicates_do_not_change_the_mean(primitive, seed):
-    hears = network("er")
-    x = inputs(hears, seed)
-    net = Lossy({i: primitive(x[i], hears[i]) for i in hears}, hears, 0.3, seed, delay=10, twice=0.2)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, seed)
+    net = Lossy(
+        {i: primitive(x[i], in_neighbours[i]) for i in in_neighbours},
+        in_neighbours,
+        0.3,
+        seed,
+        delay=10,
+        twice=0.2,
+    )
     for _ in range(1500):
         net.step()
         if worst(net, x) < 1e-12:
@@ -71,10 +80,10 @@ def test_loss_delay_order_and_duplicates_do_not_change_the_mean(primitive, seed)
 @pytest.mark.parametrize("crashed", [1, 5, 15])
 @pytest.mark.parametrize("memory", ["none", "old", "fresh"])
 def test_restarts_without_and_with_old_snapshots_leave_the_mean_as_it_was(primitive, crashed, memory):
-    hears = network("er")
-    x = inputs(hears, 3)
-    victims = sorted(hears)[: 2 * crashed : 2]
-    net = Lossy({i: primitive(x[i], hears[i]) for i in hears}, hears, 0.3, 3)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 3)
+    victims = sorted(in_neighbours)[: 2 * crashed : 2]
+    net = Lossy({i: primitive(x[i], in_neighbours[i]) for i in in_neighbours}, in_neighbours, 0.3, 3)
     kept = {}
     for k in range(300):
         if k in (8, 13):
@@ -85,7 +94,7 @@ def test_restarts_without_and_with_old_snapshots_leave_the_mean_as_it_was(primit
         if k == 33:
             for i in victims:
                 resume = None if memory == "none" else kept[i]
-                net.restart(i, primitive(x[i], hears[i], resume=resume))
+                net.restart(i, primitive(x[i], in_neighbours[i], resume=resume))
         net.step()
         if primitive is ratio and k > 33:
             check_mass(net, x)
@@ -94,17 +103,24 @@ def test_restarts_without_and_with_old_snapshots_leave_the_mean_as_it_was(primit
 
 @pytest.mark.extended("takes over a quarter of a second")
 def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
-    hears = network("er")
-    x = inputs(hears, 4)
-    pair = [next(iter(hears)), hears[next(iter(hears))][0]]
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 4)
+    pair = [next(iter(in_neighbours)), in_neighbours[next(iter(in_neighbours))][0]]
     for primitive in (ratio, flow_updating):
-        net = Lossy({i: primitive(x[i], hears[i]) for i in hears}, hears, 0.2, 4, delay=5, twice=0.2)
+        net = Lossy(
+            {i: primitive(x[i], in_neighbours[i]) for i in in_neighbours},
+            in_neighbours,
+            0.2,
+            4,
+            delay=5,
+            twice=0.2,
+        )
         for k in range(700):
             for i in pair:
                 if k in (15, 60):
                     net.crash(i)
                 if k in (30, 62):
-                    net.restart(i, primitive(x[i], hears[i]))
+                    net.restart(i, primitive(x[i], in_neighbours[i]))
             net.step()
         assert worst(net, x) < 1e-11
 
@@ -116,15 +132,15 @@ def test_resetting_the_receivers_sums_would_be_detected():
 
     The agent keeps the numerator y of its estimate, but forgets the totals that it has sent.
     """
-    hears = network("er")
-    x = inputs(hears, 3)
-    net = Lossy({i: ratio(x[i], hears[i]) for i in hears}, hears)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 3)
+    net = Lossy({i: ratio(x[i], in_neighbours[i]) for i in in_neighbours}, in_neighbours)
     for _ in range(10):
         net.step()
-    victim = min(hears)
+    victim = min(in_neighbours)
     y, z, *rest, links = net.says[victim].snapshot
     torn = (y, z, *rest, tuple((j, 0.0, 0.0, rs, rt) for j, _, _, rs, rt in links))
-    net.restart(victim, ratio(x[victim], hears[victim], resume=torn))
+    net.restart(victim, ratio(x[victim], in_neighbours[victim], resume=torn))
     for _ in range(400):
         net.step()
     assert worst(net, x) > 1e-4
@@ -133,12 +149,12 @@ def test_resetting_the_receivers_sums_would_be_detected():
 @pytest.mark.extended("takes over a quarter of a second")
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 def test_permanently_lost_neighbour_is_unwound_and_the_rest_find_their_mean(primitive):
-    hears = network("er")
-    x = inputs(hears, 5)
-    net = Lossy({i: primitive(x[i], hears[i]) for i in hears}, hears, 0.3, 5)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 5)
+    net = Lossy({i: primitive(x[i], in_neighbours[i]) for i in in_neighbours}, in_neighbours, 0.3, 5)
     for _ in range(20):
         net.step()
-    for i in (min(hears), max(hears)):
+    for i in (min(in_neighbours), max(in_neighbours)):
         net.remove(i)
         del x[i]
     for _ in range(400):
@@ -147,21 +163,21 @@ def test_permanently_lost_neighbour_is_unwound_and_the_rest_find_their_mean(prim
 
 
 def test_late_link_starts_from_zero_and_uses_direct_messages():
-    hears = {"a": ["b"], "b": ["a", "c"], "c": ["b"]}
+    in_neighbours = {"a": ["b"], "b": ["a", "c"], "c": ["b"]}
     x = {"a": 0.1, "b": 0.5, "c": 0.9}
-    net = Lossy({i: ratio(x[i], hears[i]) for i in hears}, hears)
+    net = Lossy({i: ratio(x[i], in_neighbours[i]) for i in in_neighbours}, in_neighbours)
     for _ in range(5):
         net.step()
     assert all(not say.to for say in net.says.values())
-    net.hears["a"].append("d")
-    net.hears["d"], x["d"] = ["a"], 2.5
+    net.in_neighbours["a"].append("d")
+    net.in_neighbours["d"], x["d"] = ["a"], 2.5
     net._newest["d"], net._gone["d"], net._lives["d"] = {}, [], 0
     net.protocols["d"] = ratio(x["d"], ["a"])
     net.says["d"] = next(net.protocols["d"])
     # The new agent "d" receives nothing in its first step, because "a" does not know of their link yet.
-    net.hears["d"] = []
+    net.in_neighbours["d"] = []
     net.step()
-    net.hears["d"] = ["a"]
+    net.in_neighbours["d"] = ["a"]
     for _ in range(400):
         net.step()
     assert set(net.says["a"].to) == {"b", "d"}
@@ -170,10 +186,15 @@ def test_late_link_starts_from_zero_and_uses_direct_messages():
 
 @pytest.mark.extended("takes over a quarter of a second")
 def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
-    hears = network("er")
-    x = inputs(hears, 6)
-    first = min(hears)
-    net = Lossy({i: ratio(x[i], hears[i], weight=float(i == first)) for i in hears}, hears, 0.3, 6)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 6)
+    first = min(in_neighbours)
+    net = Lossy(
+        {i: ratio(x[i], in_neighbours[i], weight=float(i == first)) for i in in_neighbours},
+        in_neighbours,
+        0.3,
+        6,
+    )
     vetoes = 0
     for _ in range(400):
         vetoes += sum(say.report == NO_ESTIMATE for say in net.says.values())
@@ -211,23 +232,23 @@ def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
 
     This requires that no message is in flight, so agents step one at a time and receive all earlier messages.
     """
-    hears = network("er")
-    x = inputs(hears, 7)
-    protocols = {i: flow_updating(x[i], hears[i]) for i in hears}
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 7)
+    protocols = {i: flow_updating(x[i], in_neighbours[i]) for i in in_neighbours}
     says = {i: next(g) for i, g in protocols.items()}
     last: dict[tuple[str, str], float] = {}
-    order = sorted(hears) * 60
+    order = sorted(in_neighbours) * 60
     for i in order:
-        said = {j: says[j].body for j in hears[i]}
-        told = {j: says[j].to[i] for j in hears[i] if i in says[j].to}
-        says[i] = protocols[i].send(Heard(said, told))
+        said = {j: says[j].body for j in in_neighbours[i]}
+        direct = {j: says[j].to[i] for j in in_neighbours[i] if i in says[j].to}
+        says[i] = protocols[i].send(Heard(said, direct))
         for j, flow, *_ in says[i].snapshot[3]:
-            if j in told and last.get((i, j)) == told[j]:
-                assert flow != -told[j]  # a duplicate message must not reset the flow
-            elif j in told:
-                assert flow == -told[j]
-            last[i, j] = told.get(j)
-    own = {i: x[i] - math.fsum(says[i].to.values()) for i in hears}
+            if j in direct and last.get((i, j)) == direct[j]:
+                assert flow != -direct[j]  # a duplicate message must not reset the flow
+            elif j in direct:
+                assert flow == -direct[j]
+            last[i, j] = direct.get(j)
+    own = {i: x[i] - math.fsum(says[i].to.values()) for i in in_neighbours}
     assert math.fsum(own.values()) == pytest.approx(math.fsum(x.values()), abs=1e-6)
     assert max(abs(v - mean_of(x)) for v in own.values()) < 1e-6
 
@@ -246,10 +267,10 @@ def test_restarted_agent_adopts_its_neighbours_copy_of_the_flow():
 
 @pytest.mark.parametrize("accelerated", [False, True])
 def test_metropolis_conserves_the_sum(accelerated):
-    hears = network("er")
-    x = inputs(hears, 8)
-    rho = second_eigenvalue(hears) if accelerated else None
-    net = Lossy({i: metropolis(x[i], hears[i], rho) for i in hears}, hears)
+    in_neighbours = network("er")
+    x = inputs(in_neighbours, 8)
+    rho = second_eigenvalue(in_neighbours) if accelerated else None
+    net = Lossy({i: metropolis(x[i], in_neighbours[i], rho) for i in in_neighbours}, in_neighbours)
     for _ in range(60):
         net.step()
         total = math.fsum(say.report for say in net.says.values())

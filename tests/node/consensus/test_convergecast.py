@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from tests.mechanisms.summary.formulas import spanning_tree
 from tests.node.consensus.test_stopping import at, scripted
-from tests.node.instances import hears, named, random_graph, step
+from tests.node.instances import in_neighbours, named, random_graph, step
 from tests.node.stepping import feed
 from vicinal.broker import codec
 from vicinal.node.consensus.counters import counters, tree_counters
@@ -38,7 +38,7 @@ def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, 
     own = {i: data.draw(st.tuples(*[numbers] * 5)) for i in sorted(graph)}
     log = step(
         {i: convergecast(i, own[i][:2], own[i][2:4], own[i][4:], most) for i in graph},
-        hears(graph),
+        in_neighbours(graph),
         sorted(graph),
     )
     columns = list(zip(*own.values(), strict=True))
@@ -68,7 +68,7 @@ def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, 
 def test_small_remainder_beside_a_large_subtree_keeps_its_precision():
     graph = named(nx.path_graph(3))
     own = {"n00": (0.1,), "n01": (1e17,), "n02": (0.3,)}
-    got = lockstep.run({i: convergecast(i, own[i]) for i in graph}, hears(graph)).results
+    got = lockstep.run({i: convergecast(i, own[i]) for i in graph}, in_neighbours(graph)).results
     assert got["n01"].behind["n00"].total == (0.1,)
     assert got["n01"].behind["n02"].total == (0.3,)
 
@@ -76,7 +76,7 @@ def test_small_remainder_beside_a_large_subtree_keeps_its_precision():
 def test_aggregates_round_trip_through_the_codec():
     graph = random_graph(7, 3, directed=False)
     found = lockstep.run(
-        {i: convergecast(i, (1.5, 2.0), (0.0,), (3.0, 4.0), 2) for i in graph}, hears(graph)
+        {i: convergecast(i, (1.5, 2.0), (0.0,), (3.0, 4.0), 2) for i in graph}, in_neighbours(graph)
     ).results
     for got in found.values():
         assert ConvergecastResult.unpack(codec.unpack(codec.pack(got.pack()))) == got
@@ -118,7 +118,7 @@ def stopping(graph, scripts, slack=0):
 
     ``scripts`` says, for each agent and round, whether the agent claims to have converged.
     """
-    trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results
+    trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, in_neighbours(graph)).results
 
     def agent(i):
         tree = trees[i]
@@ -127,7 +127,7 @@ def stopping(graph, scripts, slack=0):
             lambda r: tree_counters(tree.parent, tree.children, tree.depth + slack, r),
         )
 
-    ended = lockstep.run({i: agent(i) for i in graph}, hears(graph))
+    ended = lockstep.run({i: agent(i) for i in graph}, in_neighbours(graph))
     (k,) = set(ended.results.values())
     return k, trees[min(graph)].depth + slack
 
@@ -155,7 +155,7 @@ def test_stopping_on_a_balanced_tree_takes_half_the_rounds_of_counters():
     assert (k, depth) == (5 + 8, 4)
     flooded = lockstep.run(
         {i: together(lambda r, i=i: scripted(scripts[i]), lambda r: counters(8, r)) for i in graph},
-        hears(graph),
+        in_neighbours(graph),
     )
     assert set(flooded.results.values()) == {5 + 16}
 
@@ -166,7 +166,7 @@ def test_a_depth_that_is_too_small_breaks_the_guarantee():
     """
     graph = named(nx.path_graph(6))
     scripts = {i: [True] for i in graph} | {"n05": [False] * 9 + [True]}
-    trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results
+    trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, in_neighbours(graph)).results
     agents = {
         i: together(
             lambda r, i=i: scripted(scripts[i]),
@@ -179,8 +179,8 @@ def test_a_depth_that_is_too_small_breaks_the_guarantee():
     for k in range(30):
         later = {}
         for i in says:
-            heard = {j: says[j].body for j in hears(graph)[i] if j in says}
-            if len(heard) < len(hears(graph)[i]):
+            heard = {j: says[j].body for j in in_neighbours(graph)[i] if j in says}
+            if len(heard) < len(in_neighbours(graph)[i]):
                 continue
             try:
                 later[i] = agents[i].send(lockstep.Heard(heard))

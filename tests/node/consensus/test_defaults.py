@@ -68,7 +68,7 @@ def test_the_relative_tolerance_suffices_at_the_round_limit(tmp_path, rule):
 def test_a_given_tolerance_stays_absolute(tmp_path):
     result = solve(tmp_path / "run", [1e3 * x for x in RATES], "flow", ["stopping.tolerance=1e-6"])
     assert result.error <= result.tolerance == 1e-6
-    assert "relative" not in load_scenario(tmp_path / "run" / "resolved.json").contract()["stopping"]
+    assert "relative" not in load_scenario(tmp_path / "run" / "resolved.json").rules["stopping"]
 
 
 def test_a_tolerance_below_rounding_stalls(tmp_path):
@@ -90,17 +90,19 @@ def test_a_slowly_damped_oscillation_is_no_stall(tmp_path):
 def test_scale_and_stall_detection_resume_from_snapshots(monkeypatch):
     monkeypatch.setattr("vicinal.node.consensus._stall_detection.FIRST_INTERVAL_ROUNDS", 16)
     loaded = load_scenario("consensus-ratio-er-31", ["topology={generator='path',agents=2}", "stopping={}"])
-    parts = {i: replace(part, tick=0.05) for i, part in loaded.parts("test").items()}
-    for part in parts.values():
-        part.contract["stopping"]["tolerance"] = 1e-13
+    configs = {i: replace(config, tick=0.05) for i, config in loaded.parts("test").items()}
+    for config in configs.values():
+        config.rules["stopping"]["tolerance"] = 1e-13
 
     def network():
-        lives = {i: run_asynchronous_consensus(part) for i, part in parts.items()}
-        return Lossy(lives, {i: part.hears for i, part in parts.items()}, loss=0.2, seed=5, delay=2)
+        lives = {i: run_asynchronous_consensus(config) for i, config in configs.items()}
+        return Lossy(
+            lives, {i: config.in_neighbours for i, config in configs.items()}, loss=0.2, seed=5, delay=2
+        )
 
     assert (
         assert_goes_on_from_snapshots(
-            network, lambda i, state: run_asynchronous_consensus(parts[i], state), every=3
+            network, lambda i, state: run_asynchronous_consensus(configs[i], state), every=3
         )
         > 10
     )

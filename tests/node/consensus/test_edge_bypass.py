@@ -34,10 +34,10 @@ def hear(monitor, senders, ticks=1, probes=()):
         monitor.update(dict.fromkeys(senders, envelope(monitor.view, tick=monitor.tick, probes=probes)))
 
 
-def start_listener(received, accepts_told=REAL):
+def start_listener(received, accepts_direct=REAL):
     def listen(config, resume):
         while True:
-            received.append((yield Say(0.0, accepts=REAL, accepts_told=accepts_told)))
+            received.append((yield Say(0.0, accepts=REAL, accepts_direct=accepts_direct)))
 
     return run_bypassing_silent_edges(listen, CONFIG, None)
 
@@ -94,7 +94,7 @@ def test_a_body_is_validated_only_if_the_agent_would_use_it():
 
 
 @pytest.mark.parametrize(
-    ("body", "direct", "accepts_told", "is_used"),
+    ("body", "direct", "accepts_direct", "is_used"),
     [
         (1.0, {}, REAL, True),
         (1.0, {"d": 2.0}, REAL, True),
@@ -103,10 +103,10 @@ def test_a_body_is_validated_only_if_the_agent_would_use_it():
         ("text", {"d": 2.0}, REAL, False),
     ],
 )
-def test_a_message_that_arrived_before_its_view_is_used_only_if_valid(body, direct, accepts_told, is_used):
+def test_a_message_that_arrived_before_its_view_is_used_only_if_valid(body, direct, accepts_direct, is_used):
     received = []
     heard = Heard({"d": envelope(WITHOUT_C, body)}, direct)
-    feed(start_listener(received, accepts_told), heard, heard)
+    feed(start_listener(received, accepts_direct), heard, heard)
     assert received == [Heard({}), Heard({"d": body}, direct) if is_used else Heard({})]
 
 
@@ -150,4 +150,4 @@ def test_edges_are_bypassed_only_on_request_and_in_undirected_graphs():
     plain = first_body(configure("set", {})["b"])
     config = configure("set", {}, bypass=True)["b"]
     assert first_body(config) == envelope(body=plain)
-    assert first_body(replace(config, utility={**config.private, "directed": True})) == plain
+    assert first_body(replace(config, private={**config.private, "directed": True})) == plain

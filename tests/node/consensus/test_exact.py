@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from benchmarks.lossy import Lossy
 from tests.harness.network import Network, parts_of
-from tests.node.instances import hears, random_graph, step
+from tests.node.instances import in_neighbours, random_graph, step
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.extremes import minimum
 from vicinal.node.consensus.flooding import exact_sum, set_flooding
@@ -45,7 +45,7 @@ def small_graph(seed):
 @given(data=st.data(), graph=graphs)
 def test_tree_sum_is_exact_and_all_leave_together(data, graph):
     values = {i: data.draw(st.tuples(doubles, st.floats(-1, 1))) for i in sorted(graph)}
-    log = step({i: tree_sum(i, values[i]) for i in graph}, hears(graph), sorted(graph))
+    log = step({i: tree_sum(i, values[i]) for i in graph}, in_neighbours(graph), sorted(graph))
     expected = tuple(math.fsum(column) for column in zip(*values.values(), strict=True))
     assert {r.total for r in log.results.values()} == {expected}
     height = max(nx.single_source_shortest_path_length(graph, min(graph)).values())
@@ -57,7 +57,7 @@ def test_tree_sum_is_exact_and_all_leave_together(data, graph):
 @LAWS
 @given(graph=graphs)
 def test_the_tree_is_the_breadth_first_tree_of_the_smallest_id(graph):
-    found = lockstep.run({i: tree_sum(i, (1.0,)) for i in graph}, hears(graph)).results
+    found = lockstep.run({i: tree_sum(i, (1.0,)) for i in graph}, in_neighbours(graph)).results
     distance = nx.single_source_shortest_path_length(graph, min(graph))
     for i, r in found.items():
         assert (r.root, r.hops, r.total) == (min(graph), distance[i], (float(len(graph)),))
@@ -75,7 +75,7 @@ def test_the_smallest_id_anywhere_on_two_hundred_graphs():
         names = dict(zip(sorted(graph), rng.sample(sorted(graph), len(graph)), strict=True))
         graph = nx.relabel_nodes(graph, names)
         x = {i: rng.uniform(-1, 1) * 10.0 ** rng.randint(-30, 30) for i in sorted(graph)}
-        found = lockstep.run({i: tree_sum(i, (x[i],)) for i in graph}, hears(graph)).results
+        found = lockstep.run({i: tree_sum(i, (x[i],)) for i in graph}, in_neighbours(graph)).results
         assert {r.total for r in found.values()} == {(math.fsum(x.values()),)}
 
 
@@ -97,17 +97,17 @@ def test_tree_sum_refuses_what_it_could_not_add(value):
 @pytest.mark.extended(but=["0"])
 @pytest.mark.parametrize("seed", range(3))
 def test_exact_primitives_are_bit_identical_to_lockstep_under_loss(seed):
-    parts = parts_of(small_graph(seed))
+    configs = parts_of(small_graph(seed))
     rng = random.Random(seed)
-    x = {i: (rng.uniform(-1, 1), 10.0 ** rng.randint(-20, 20)) for i in parts}
+    x = {i: (rng.uniform(-1, 1), 10.0 ** rng.randint(-20, 20)) for i in configs}
 
-    def protocol(part, resume=None):
-        low = yield from minimum(x[part.agent], 8)
-        summed = yield from tree_sum(part.agent, x[part.agent])
-        everything = yield from set_flooding(part.agent, x[part.agent], part.hears, 8)
+    def protocol(config, resume=None):
+        low = yield from minimum(x[config.agent], 8)
+        summed = yield from tree_sum(config.agent, x[config.agent])
+        everything = yield from set_flooding(config.agent, x[config.agent], config.in_neighbours, 8)
         return low, summed, exact_sum(everything), tuple(everything)
 
-    net = Network(parts, protocol, seed, fate=lossy)
+    net = Network(configs, protocol, seed, fate=lossy)
     net.run()
     net.assert_equals_lockstep()
     expected = net.lockstep()
@@ -121,21 +121,25 @@ def test_exact_primitives_are_bit_identical_to_lockstep_under_loss(seed):
 def test_set_flooding_ends_in_d_rounds_and_sends_a_value_at_most_twice_per_link(graph):
     x = {i: (float(k), -float(k)) for k, i in enumerate(sorted(graph))}
     d = nx.diameter(graph.to_undirected())
-    log = step({i: set_flooding(i, x[i], hears(graph)[i], d + 3) for i in graph}, hears(graph), sorted(graph))
+    log = step(
+        {i: set_flooding(i, x[i], in_neighbours(graph)[i], d + 3) for i in graph},
+        in_neighbours(graph),
+        sorted(graph),
+    )
     assert all(got == x and list(got) == sorted(x) for got in log.results.values())
     for says in log.said.values():
         for i in graph:
             assert sum(entry[0] == i for say in says for entry in say.body[1]) <= 2
         assert says[-1].body[1] == ()  # no entries are sent once all agents hold all values
     if d > 1:
-        short = {i: set_flooding(i, x[i], hears(graph)[i], d - 1) for i in graph}
-        assert any(len(got) < len(x) for got in lockstep.run(short, hears(graph)).results.values())
+        short = {i: set_flooding(i, x[i], in_neighbours(graph)[i], d - 1) for i in graph}
+        assert any(len(got) < len(x) for got in lockstep.run(short, in_neighbours(graph)).results.values())
 
 
 @pytest.mark.parametrize("seed", range(4))
 def test_asynchronous_set_flooding_survives_message_and_state_loss_and_stops(seed):
     graph = random_graph(9, seed, directed=False)
-    listens, n, d = hears(graph), len(graph), nx.diameter(graph.to_undirected())
+    listens, n, d = in_neighbours(graph), len(graph), nx.diameter(graph.to_undirected())
     x = {i: (float(k),) for k, i in enumerate(sorted(graph))}
 
     def protocol(i, version=0, resume=None):
@@ -154,7 +158,7 @@ def test_asynchronous_set_flooding_survives_message_and_state_loss_and_stops(see
 
 def test_agent_that_lost_its_state_is_sent_all_values_again():
     graph = random_graph(9, 2, directed=False)
-    listens = hears(graph)
+    listens = in_neighbours(graph)
     x = {i: (float(k),) for k, i in enumerate(sorted(graph))}
     net = Lossy({i: set_flooding(i, x[i], listens[i]) for i in graph}, listens, 0.3, 2)
     for _ in range(60):

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.node.instances import GRAPHS, hears, one_way_ring, random_graph, routes, step, thesis, tree
+from tests.node.instances import GRAPHS, in_neighbours, one_way_ring, random_graph, routes, step, thesis, tree
 from vicinal.interface import learning
 from vicinal.mechanisms.game.play import repeated_play
 from vicinal.mechanisms.goods._protocol.private_contraction import tuned_delta
@@ -45,7 +45,7 @@ def test_flooding_gives_everybody_the_extremum_in_the_given_rounds(data, graph, 
     values = {i: data.draw(st.tuples(*[numbers] * width)) for i in sorted(graph)}
     rounds = diameter(graph) + spare
     for flood, best in ((minimum, min), (maximum, max)):
-        log = step({i: flood(values[i], rounds) for i in graph}, hears(graph), sorted(graph))
+        log = step({i: flood(values[i], rounds) for i in graph}, in_neighbours(graph), sorted(graph))
         assert log.left == dict.fromkeys(graph, rounds)
         expected = tuple(best(column) for column in zip(*values.values(), strict=True))
         assert all(tuple(got) == expected for got in log.results.values())
@@ -59,7 +59,7 @@ def test_flooding_gives_everybody_the_same_bits(data, graph):
     one = st.one_of(numbers, st.sampled_from([0.0, -0.0, 5e-324, -5e-324]))
     values = {i: (data.draw(one),) for i in sorted(graph)}
     for flood in (minimum, maximum):
-        got = run({i: flood(values[i], diameter(graph)) for i in graph}, hears(graph)).results
+        got = run({i: flood(values[i], diameter(graph)) for i in graph}, in_neighbours(graph)).results
         assert len({bits(v) for v in got.values()}) == 1
 
 
@@ -67,7 +67,7 @@ def test_zero_and_minus_zero_end_up_with_the_same_bits_everywhere():
     graph = tree(3)
     values = {"n00": (0.0,), "n01": (-0.0,), "n02": (0.0,)}
     for flood in (minimum, maximum):
-        got = run({i: flood(values[i], 2) for i in graph}, hears(graph)).results
+        got = run({i: flood(values[i], 2) for i in graph}, in_neighbours(graph)).results
         assert len({bits(v) for v in got.values()}) == 1
 
 
@@ -75,7 +75,7 @@ def test_flooding_for_fewer_rounds_than_the_diameter_is_not_exact():
     """Flooding needs as many rounds as the diameter; with one round fewer, the agents disagree."""
     graph = one_way_ring(6)
     values = {i: (float(k),) for k, i in enumerate(sorted(graph))}
-    got = run({i: minimum(values[i], 4) for i in graph}, hears(graph)).results
+    got = run({i: minimum(values[i], 4) for i in graph}, in_neighbours(graph)).results
     assert {tuple(v) for v in got.values()} == {(0.0,), (1.0,)}
 
 
@@ -97,8 +97,8 @@ def scripted(schedule):
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=schedule[k] if k < len(schedule) else True, snapshot=k)
-        if heard.verdict is not None:
-            return k, heard.verdict
+        if heard.decision is not None:
+            return k, heard.decision
         k += 1
 
 
@@ -111,7 +111,7 @@ def stops(graph, schedules, bound):
             i: together(lambda r, i=i: scripted(schedules[i]), lambda r: counters(bound, r))
             for i in sorted(graph)
         },
-        hears(graph),
+        in_neighbours(graph),
         sorted(graph),
     )
     assert len(set(log.left.values())) == 1
@@ -210,7 +210,7 @@ def test_a_bound_below_the_diameter_breaks_the_guarantee():
             i: together(lambda r, i=i: scripted([i != "n00"] * 40), lambda r: counters(2, r))
             for i in sorted(graph)
         },
-        hears(graph),
+        in_neighbours(graph),
         sorted(graph),
         rounds=200,
     )
@@ -260,13 +260,13 @@ def test_together_pairs_public_and_private_parts_and_keeps_the_last_report():
         both.send(Heard({"b": ("x", "y")}))
     assert stop.value.value == "result"
     side_0, main_0, side_1, main_1 = heard
-    assert side_0.said == {"b": "y"}
-    assert side_0.told == {}
+    assert side_0.messages == {"b": "y"}
+    assert side_0.direct == {}
     assert side_0.report == "first"
     assert side_1.report == "first"
-    assert main_0.said == {"b": "x"}
-    assert main_0.told == {"b": "p"}
-    assert (main_0.verdict, main_1.verdict) == ("stop", "stop")
+    assert main_0.messages == {"b": "x"}
+    assert main_0.direct == {"b": "p"}
+    assert (main_0.decision, main_1.decision) == ("stop", "stop")
 
 
 def test_piggybacked_protocol_that_returns_is_an_error():
@@ -283,7 +283,7 @@ def test_piggybacked_protocol_that_returns_is_an_error():
 
 
 def playing(graph, threshold=1e-3, capacity=5.0):
-    utilities, network, listens = thesis(graph, seed=3), routes(graph), hears(graph)
+    utilities, network, listens = thesis(graph, seed=3), routes(graph), in_neighbours(graph)
     delta = tuned_delta(len(graph), float((-1 / (2 * utilities.theta)).max()))
     contracts = {
         i: PrivateGoods(network[i], listens[i], build(utilities.spec(i)), (capacity,), 0.95, delta)
@@ -305,7 +305,7 @@ def equal(one, other):
 
 
 def transcript(factories, graph):
-    return step({i: factories[i](None) for i in sorted(graph)}, hears(graph), sorted(graph))
+    return step({i: factories[i](None) for i in sorted(graph)}, in_neighbours(graph), sorted(graph))
 
 
 def snapshots(log):
@@ -365,7 +365,7 @@ def scripted_main(flags, resume):
     k = resume or 0
     while True:
         heard = yield Say(k, kind="scripted", report=k >= len(flags) or flags[k], snapshot=k)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             return k
         k += 1
 
@@ -444,7 +444,7 @@ def chatter(quiet_from, resume=None):
     k = resume or 0
     while True:
         heard = yield Say(k, kind="chatter", report=k >= quiet_from, snapshot=k)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             return k
         k += 1
 
@@ -453,7 +453,7 @@ def echo(resume=None):
     total = resume or 0
     while True:
         heard = yield Say(total, kind="echo", snapshot=total)
-        total += sum(heard.said.values()) + 1
+        total += sum(heard.messages.values()) + 1
 
 
 # Best-response iteration
@@ -461,7 +461,7 @@ def echo(resume=None):
 
 def test_play_stops_unconverged_after_max_rounds():
     graph = tree(7)
-    utilities, network, listens = thesis(graph, seed=3), routes(graph), hears(graph)
+    utilities, network, listens = thesis(graph, seed=3), routes(graph), in_neighbours(graph)
     protocols = {}
     for i in network:
         contract = PrivateGoods(network[i], listens[i], build(utilities.spec(i)), (5.0,), 0.99, 500.0)
@@ -477,12 +477,12 @@ def test_play_reports_whether_the_last_step_was_within_the_threshold():
     play = playing(graph, threshold=small)
     log = step(
         {i: together(lambda r, i=i: play(i, r), lambda r: counters(4, r)) for i in sorted(graph)},
-        hears(graph),
+        in_neighbours(graph),
         sorted(graph),
     )
     lone = {i: play(i) for i in sorted(graph)}
     for i, g in lone.items():
-        halves = [Heard({j: body[0] for j, body in heard.said.items()}) for heard in log.heard[i][:-1]]
+        halves = [Heard({j: body[0] for j, body in heard.messages.items()}) for heard in log.heard[i][:-1]]
         says = [next(g), *(g.send(half) for half in halves)]
         # An agent cannot claim convergence in the first round, as it has no previous message to compare with.
         assert not says[0].report

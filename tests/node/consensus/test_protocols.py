@@ -12,7 +12,7 @@ import pytest
 from benchmarks.lossy import Lossy
 from tests.harness.network import Network
 from tests.node.consensus.test_exact import lossy
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
 from vicinal.node.consensus._analysis.reference_results import ConsensusProblem
@@ -34,7 +34,7 @@ from vicinal.node.protocol.in_rounds import in_rounds
 from vicinal.topologies import ScenarioError, load_scenario
 
 GRAPH = random_graph(7, 3, directed=False)
-HEARS = hears(GRAPH)
+HEARS = in_neighbours(GRAPH)
 X = {i: 0.1 * k - 0.2 for k, i in enumerate(sorted(GRAPH))}
 
 # The protocols under test. PROTOCOLS[name](agent)(snapshot) creates that agent's generator.
@@ -97,10 +97,10 @@ def test_sent_messages_are_encodable_and_no_others_are_accepted(name):
     net = Lossy({i: PROTOCOLS[name](i)(None) for i in GRAPH}, HEARS)
     for _ in range(12):
         for i, say in net.says.items():
-            body, told = codec.unpack(codec.pack((say.body, say.to.get(HEARS[i][0]))))
-            assert codec.is_all_finite((body, told))
+            body, direct = codec.unpack(codec.pack((say.body, say.to.get(HEARS[i][0]))))
+            assert codec.is_all_finite((body, direct))
             assert say.accepts(body, "b")
-            assert (body, told) == (say.body, say.to.get(HEARS[i][0]))
+            assert (body, direct) == (say.body, say.to.get(HEARS[i][0]))
             for wrong in ("x", b"", 7.5j, [1.0], {"a": 1}, True, (1,), ("a",), (None,) * 6, ((),) * 3):
                 assert not say.accepts(wrong, "b")
         if net.results:
@@ -116,9 +116,9 @@ def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, s
     rules = {"primitive": primitive, "f": 0, "stopping": {"tolerance": 1e-6}}
     if primitive == "trimmed":
         rules["stopping"] = {"max_rounds": 20}
-    parts = {i: part(i, rules) for i in GRAPH}
+    parts = {i: make_config(i, rules) for i in GRAPH}
     expected = lockstep.run({i: run_consensus(p) for i, p in parts.items()}, HEARS)
-    net = Network(parts, lambda part, resume: run_consensus(part), seed, fate=lossy)
+    net = Network(parts, lambda config, resume: run_consensus(config), seed, fate=lossy)
     assert net.run() == expected.results
     truth = ConsensusProblem({i: (x,) for i, x in X.items()})
     for result in expected.results.values():
@@ -128,7 +128,7 @@ def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, s
         assert error == 0.0 if result.exact else error <= 1e-6
 
 
-def part(i, rules, values=None, tick=None):
+def make_config(i, rules, values=None, tick=None):
     utility = {"family": "value", "value": [X[i]] if values is None else values}
     return AgentConfig(i, "test", HEARS[i], HEARS[i], utility, {"mechanism": "consensus", **rules}, tick=tick)
 
@@ -138,7 +138,7 @@ def part(i, rules, values=None, tick=None):
 @pytest.mark.parametrize("rule", ["windows", "counters"])
 def test_asynchronous_run_discovers_computes_and_stops_without_a_barrier(primitive, rule):
     rules = {"primitive": primitive, "stopping": {"rule": rule, "tolerance": 1e-6}}
-    protocols = {i: run_asynchronous_consensus(part(i, rules)) for i in GRAPH}
+    protocols = {i: run_asynchronous_consensus(make_config(i, rules)) for i in GRAPH}
     net = Lossy(protocols, HEARS, 0.3, 1, delay=3, twice=0.2)
     while len(net.results) < len(GRAPH):
         net.step()
@@ -156,10 +156,12 @@ def test_asynchronous_run_resumes_from_any_snapshot(primitive):
     rules = {"primitive": primitive, "stopping": {"rule": "windows", "tolerance": 1e-6}}
 
     def fresh():
-        return Lossy({i: run_asynchronous_consensus(part(i, rules)) for i in GRAPH}, HEARS, 0.2, 3, delay=2)
+        return Lossy(
+            {i: run_asynchronous_consensus(make_config(i, rules)) for i in GRAPH}, HEARS, 0.2, 3, delay=2
+        )
 
     def again(i, snapshot):
-        return run_asynchronous_consensus(part(i, rules), snapshot)
+        return run_asynchronous_consensus(make_config(i, rules), snapshot)
 
     assert assert_goes_on_from_snapshots(fresh, again, every=7)
 
@@ -169,7 +171,7 @@ def test_asynchronous_run_resumes_from_any_snapshot(primitive):
 @pytest.mark.parametrize("primitive", ASYNCHRONOUS_ALGORITHMS)
 def test_asynchronous_run_with_message_loss_gives_the_right_result(primitive, seed):
     rules = {"primitive": primitive, "stopping": {"tolerance": 1e-6}}
-    parts = {i: part(i, rules, tick=0.05) for i in GRAPH}
+    parts = {i: make_config(i, rules, tick=0.05) for i in GRAPH}
     net = Network(parts, run_asynchronous_consensus, seed, durable=False, fate=lossy)
     results = net.run()
     truth = ConsensusProblem({i: (x,) for i, x in X.items()})
@@ -182,7 +184,7 @@ def test_asynchronous_run_with_message_loss_gives_the_right_result(primitive, se
 
 def test_round_based_primitive_is_refused_in_asynchronous_mode():
     with pytest.raises(ValueError, match="tree is correct in rounds mode only"):
-        run_asynchronous_consensus(part("n00", {"primitive": "tree"}))
+        run_asynchronous_consensus(make_config("n00", {"primitive": "tree"}))
 
 
 @pytest.mark.parametrize(
@@ -195,13 +197,13 @@ def test_round_based_primitive_is_refused_in_asynchronous_mode():
 )
 def test_invalid_rules_are_refused(rules, text):
     with pytest.raises(ValueError, match=text):
-        lockstep.run({i: run_consensus(part(i, rules)) for i in GRAPH}, HEARS)
+        lockstep.run({i: run_consensus(make_config(i, rules)) for i in GRAPH}, HEARS)
 
 
 def test_trimmed_runs_refuse_too_small_a_degree():
     rules = {"primitive": "trimmed", "f": 3, "stopping": {"max_rounds": 5}}
     with pytest.raises(NotRobust, match="7-robust"):
-        lockstep.run({i: run_consensus(part(i, rules)) for i in GRAPH}, HEARS)
+        lockstep.run({i: run_consensus(make_config(i, rules)) for i in GRAPH}, HEARS)
 
 
 # Tests of consensus scenarios
@@ -210,11 +212,11 @@ def test_trimmed_runs_refuse_too_small_a_degree():
 def test_drawn_values_come_from_the_seed_and_load_again(tmp_path):
     loaded = load_scenario("consensus-ratio-er-31", seed=5)
     expected = np.random.default_rng(5).uniform(0, 1, 31).tolist()
-    assert [u["value"] for u in loaded.utilities.values()] == [[v] for v in expected]
+    assert [u["value"] for u in loaded.private.values()] == [[v] for v in expected]
     path = Path(tmp_path / "again.json")
     path.write_text(json.dumps(loaded.resolved()))
     again = load_scenario(path)
-    assert (again.hash, again.utilities) == (loaded.hash, loaded.utilities)
+    assert (again.hash, again.private) == (loaded.hash, loaded.private)
 
 
 @pytest.mark.parametrize(
@@ -288,7 +290,7 @@ def test_reference_solution_is_exact_and_refuses_invalid_input():
 def test_lost_rounds_are_not_counted_by_max_rounds_alone():
     """Test that a run that ends at ``max_rounds`` reports that it did not converge."""
     rules = {"primitive": "ratio", "stopping": {"tolerance": 1e-9, "max_rounds": 4}}
-    ended = lockstep.run({i: run_consensus(part(i, rules)) for i in GRAPH}, HEARS)
+    ended = lockstep.run({i: run_consensus(make_config(i, rules)) for i in GRAPH}, HEARS)
     assert not any(r.satisfied for r in ended.results.values())
     g = ratio(1.0, ["b"], max_rounds=1)
     next(g)

@@ -26,12 +26,12 @@ def graph_of(n, seed, directed):
 @given(n=st.integers(2, 14), seed=st.integers(0, 1000), off=st.integers(-3, 3), directed=st.booleans())
 def test_given_diameter_is_accepted_only_if_it_bounds_all_distances(n, seed, off, directed):
     graph = graph_of(n, seed, directed)
-    hears = {i: sorted(graph.successors(i)) for i in graph}
+    in_neighbours = {i: sorted(graph.successors(i)) for i in graph}
     diameter = nx.diameter(graph)
     given = max(1, diameter + off)
 
     def play():
-        return lockstep.run({i: confirm_diameter(i, given) for i in graph}, hears)
+        return lockstep.run({i: confirm_diameter(i, given) for i in graph}, in_neighbours)
 
     if given >= diameter:
         ended = play()
@@ -43,9 +43,9 @@ def test_given_diameter_is_accepted_only_if_it_bounds_all_distances(n, seed, off
 
 
 def test_a_triangle_has_the_diameter_one():
-    hears = {"a": ["b", "c"], "b": ["a", "c"], "c": ["a", "b"]}
-    ended = lockstep.run({i: confirm_diameter(i, 1) for i in hears}, hears)
-    assert (ended.results, ended.rounds) == (dict.fromkeys(hears, 3), 2)
+    in_neighbours = {"a": ["b", "c"], "b": ["a", "c"], "c": ["a", "b"]}
+    ended = lockstep.run({i: confirm_diameter(i, 1) for i in in_neighbours}, in_neighbours)
+    assert (ended.results, ended.rounds) == (dict.fromkeys(in_neighbours, 3), 2)
 
 
 def test_diameter_below_one_is_refused():
@@ -66,9 +66,9 @@ def test_a_scenario_with_a_diameter_that_is_too_small_is_refused():
 
 @pytest.mark.parametrize(("given", "rounds"), [(30, 31 + 90), (35, 36 + 90)])
 def test_given_diameter_replaces_discovery(given, rounds):
-    parts = load_scenario(PATH, [f"mechanism.diameter={given}"]).parts("r")
+    configs = load_scenario(PATH, [f"mechanism.diameter={given}"]).parts("r")
     ended = lockstep.run(
-        {i: run_consensus(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+        {i: run_consensus(p) for i, p in configs.items()}, {i: p.in_neighbours for i, p in configs.items()}
     )
     assert ended.rounds == rounds
     assert {(r.agents, r.diameter) for r in ended.results.values()} == {(31, given)}
@@ -78,7 +78,9 @@ def test_agents_detect_a_too_small_diameter_themselves(virtual_network):
     edges = [("a", "b"), ("b", "c"), ("c", "d")]
     rules = {"primitive": "minimum", "diameter": 2}
     private = {i: {"family": "value", "value": [float(ord(i))]} for i in "abcd"}
-    net = virtual_network(edges, lambda part, resume=None: run_consensus(part), rules=rules, private=private)
+    net = virtual_network(
+        edges, lambda config, resume=None: run_consensus(config), rules=rules, private=private
+    )
     with pytest.raises(
         DiameterTooSmall, match=r"agent [ad]: the diameter was given as 2, but agent [ad] is 3"
     ):

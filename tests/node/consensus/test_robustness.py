@@ -3,7 +3,7 @@
 import networkx as nx
 import pytest
 
-from tests.node.instances import hears, named
+from tests.node.instances import in_neighbours, named
 from vicinal.node.consensus._analysis import closed_sets, robustness
 
 
@@ -24,7 +24,7 @@ def guess_cut(graph, r):
 
 @pytest.mark.parametrize("size", [5, 10])
 def test_two_cliques_with_a_matching_are_one_neighbour_short_of_robustness(size):
-    graph = hears(named(join_by_matchings(nx.complete_graph(size), 1)))
+    graph = in_neighbours(named(join_by_matchings(nx.complete_graph(size), 1)))
     agents = tuple(graph)
     assert robustness.find_non_robust_cut(graph, 2) == ((agents[:size], agents[size:]), True)
     assert robustness.find_non_robust_cut(graph, 1) == (None, True)
@@ -39,7 +39,7 @@ def test_eigenvectors_separate_communities_where_the_exhaustive_search_gives_up(
     monkeypatch.setattr(closed_sets, "EIGENVECTOR_COUNT", 1)
     monkeypatch.setattr(robustness, "find_disjoint_closed_sets", lambda *arguments: (None, False))
     communities = join_by_matchings(nx.random_regular_graph(10, 20, seed=1), 3)
-    graph = hears(named(nx.relabel_nodes(communities, lambda k: (k % 20, k))))  # the ids alternate
+    graph = in_neighbours(named(nx.relabel_nodes(communities, lambda k: (k % 20, k))))  # the ids alternate
     agents = tuple(graph)
     assert robustness.find_non_robust_cut(graph, 4) == ((agents[::2], agents[1::2]), True)
 
@@ -61,5 +61,5 @@ def test_the_last_agent_counts_as_a_neighbour_like_any_other():
 
 def test_high_degrees_prove_robustness_without_a_search(monkeypatch):
     monkeypatch.setattr(robustness, "find_disjoint_closed_sets", lambda *arguments: (None, False))
-    graph = hears(named(join_by_matchings(nx.complete_graph(11), 2)))
+    graph = in_neighbours(named(join_by_matchings(nx.complete_graph(11), 2)))
     assert robustness.find_non_robust_cut(graph, 2) == (None, True)

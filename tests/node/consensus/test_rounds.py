@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from benchmarks.consensus_rounds import SEEDS, SPEC, inputs, interval, network, rounds_by_numpy, rounds_of
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 
 CELLS = [
     (primitive, graph, percent, expected)
@@ -91,7 +91,7 @@ def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
 def test_both_implementations_agree_under_the_same_message_losses(primitive, graph, loss):
     if (primitive, graph) == ("ratio", "path"):
         pytest.skip("takes thousands of rounds")
-    listens = hears(random_graph(9, 4, directed=False)) if graph == "random" else network(graph)
+    listens = in_neighbours(random_graph(9, 4, directed=False)) if graph == "random" else network(graph)
     x = inputs(listens, 3)
     rng = random.Random(7)
     by_numpy = rounds_by_numpy(

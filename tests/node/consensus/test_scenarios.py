@@ -35,8 +35,8 @@ def play(name: str, *overrides: str) -> tuple[Any, lockstep.LockstepResult, int 
     The counts run until the sent estimates, and the local estimates of flow updating, are first within 1e-9.
     """
     loaded = load_scenario(name, overrides)
-    parts = loaded.parts("r")
-    mean = ConsensusProblem({i: p.utility["value"] for i, p in parts.items()}).mean[0]
+    configs = loaded.parts("r")
+    mean = ConsensusProblem({i: p.private["value"] for i, p in configs.items()}).mean[0]
     first: dict[str, int] = {}
 
     def observe(round_: int, says: Any) -> None:
@@ -45,14 +45,16 @@ def play(name: str, *overrides: str) -> tuple[Any, lockstep.LockstepResult, int 
             first.setdefault("said", round_)
         if all(say.kind.startswith("flow") for say in says.values()):
             own = [
-                own_estimate(parts[i].utility["value"][0], Say(snapshot=say.snapshot[0]))
+                own_estimate(configs[i].private["value"][0], Say(snapshot=say.snapshot[0]))
                 for i, say in says.items()
             ]
             if max(abs(estimate - mean) for estimate in own) <= 1e-9:
                 first.setdefault("own", round_)
 
     ended = lockstep.run(
-        {i: run_consensus(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}, observe
+        {i: run_consensus(p) for i, p in configs.items()},
+        {i: p.in_neighbours for i, p in configs.items()},
+        observe,
     )
     before = ended.rounds - ended.results[loaded.agents[0]].rounds
     converged = {key: round_ - before for key, round_ in first.items()}
@@ -67,7 +69,7 @@ def test_every_bundled_consensus_scenario_is_pinned():
 @pytest.mark.parametrize("name", PINNED)
 def test_bundled_scenarios_give_the_right_result_in_the_pinned_rounds(name):
     loaded, ended, converged, _ = play(name)
-    truth = ConsensusProblem({i: u["value"] for i, u in loaded.utilities.items()})
+    truth = ConsensusProblem({i: u["value"] for i, u in loaded.private.items()})
     first = ended.results[loaded.agents[0]]
     for result in ended.results.values():
         error = truth.max_error(first.primitive, result.value, result.diameter)

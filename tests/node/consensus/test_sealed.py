@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.harness.network import Network, parts_of
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 from tests.node.stepping import feed
 from vicinal.node.consensus.sealed import derive_secret, seal, sealed, surveyed
 from vicinal.node.consensus.survey import survey
@@ -56,7 +56,7 @@ def run_tampered(graph, protocols, change):
             i: Heard({j: change(j, i, says[j].kind, round_, said) for j in sorted(graph[i])})
             for i in protocols
         }
-        assert all(say.accepts(body, j) for i, say in says.items() for j, body in heard[i].said.items())
+        assert all(say.accepts(body, j) for i, say in says.items() for j, body in heard[i].messages.items())
         following, results = {}, {}
         for i, protocol in protocols.items():
             try:
@@ -74,7 +74,7 @@ def run_tampered(graph, protocols, change):
 @given(data=st.data(), graph=graphs)
 def test_all_learn_the_same_values_bit_for_bit(data, graph):
     values = {i: data.draw(plain) for i in sorted(graph)}
-    found = lockstep.run({i: agent(i, values[i]) for i in graph}, hears(graph)).results
+    found = lockstep.run({i: agent(i, values[i]) for i in graph}, in_neighbours(graph)).results
     assert {repr(opened.values) for opened in found.values()} == {repr(values)}
     assert not any(opened.broken for opened in found.values())
 
@@ -94,7 +94,7 @@ def test_commitments_sent_during_discovery_are_binding(data, graph):
     def observe(k, says):
         said.extend(say.kind for say in says.values())
 
-    ended = lockstep.run({i: both(i) for i in graph}, hears(graph), observe)
+    ended = lockstep.run({i: both(i) for i in graph}, in_neighbours(graph), observe)
     (diameter,) = {far for far, _ in ended.results.values()}
     assert {repr(opened.values) for _, opened in ended.results.values()} == {repr(values)}
     assert ended.rounds == 3 * diameter + 2
@@ -104,7 +104,9 @@ def test_commitments_sent_during_discovery_are_binding(data, graph):
 def test_no_value_is_revealed_before_everybody_has_committed():
     said = []
     protocols = build_commit_protocols(RING, dict.fromkeys(RING, "in the clear"))
-    lockstep.run(protocols, hears(RING), lambda k, says: said.append(repr([s.body for s in says.values()])))
+    lockstep.run(
+        protocols, in_neighbours(RING), lambda k, says: said.append(repr([s.body for s in says.values()]))
+    )
     assert ["in the clear" in text for text in said[:5]] == [False] * 4 + [True]
 
 
@@ -120,12 +122,12 @@ def test_observing_one_exchange_does_not_open_later_commitments():
     """
     said = {}
 
-    def life(part, resume=None):
-        routes = yield from survey(part.agent)
-        secret, context = derive_secret(1, part.agent), part.context("votes")
-        exchange = sealed(part.agent, "yes", routes.agents, 4, secret, context)
+    def life(config, resume=None):
+        routes = yield from survey(config.agent)
+        secret, context = derive_secret(1, config.agent), config.context("votes")
+        exchange = sealed(config.agent, "yes", routes.agents, 4, secret, context)
         say = next(exchange)
-        said.setdefault(part.agent, {})[part.epoch] = say.body
+        said.setdefault(config.agent, {})[config.epoch] = say.body
         while True:
             heard = yield say
             try:
@@ -209,7 +211,7 @@ def test_a_copied_commitment_opens_nothing():
 def test_malformed_value_is_reported_and_rejected():
     values = {**dict.fromkeys(RING, 1), "c": 99}
     found = lockstep.run(
-        build_commit_protocols(RING, values, accepts=lambda v: v in (0, 1)), hears(RING)
+        build_commit_protocols(RING, values, accepts=lambda v: v in (0, 1)), in_neighbours(RING)
     ).results
     assert {tuple(o.broken.items()) for o in found.values()} == {
         (("c", "committed to 99, which is no well-formed value"),)

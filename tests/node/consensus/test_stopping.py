@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from benchmarks.consensus_rounds import inputs, network
 from benchmarks.lossy import Lossy
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 from vicinal.node.consensus.average import NO_ESTIMATE
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.extremes import maximum
@@ -38,7 +38,7 @@ def scripted(reports):
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=reports[min(k, len(reports) - 1)], snapshot=k)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             return k
         k += 1
 
@@ -55,7 +55,7 @@ def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph
     scripts = {i: [*data.draw(st.lists(value, max_size=8)), 1.0] for i in sorted(graph)}
     ended = lockstep.run(
         {i: together(lambda r, i=i: scripted(scripts[i]), lambda r: windows(bound, 0.5, r)) for i in graph},
-        hears(graph),
+        in_neighbours(graph),
     )
     (k,) = set(ended.results.values())
     assert (k + 1) % bound == 0
@@ -81,7 +81,7 @@ def test_a_window_shorter_than_the_diameter_breaks_the_guarantee():
     scripts = {i: [0.0 if i == "n0" else 1.0] for i in graph}
     net = Lossy(
         {i: together(lambda r, i=i: scripted(scripts[i]), lambda r: windows(2, 0.5, r)) for i in graph},
-        hears(graph),
+        in_neighbours(graph),
     )
     for _ in range(20):
         net.step()
@@ -154,7 +154,7 @@ def test_asynchronous_runs_stop_in_the_same_pulse_within_the_tolerance(rule, pri
 @pytest.mark.parametrize("seed", range(4))
 def test_a_protocol_in_rounds_gives_bit_for_bit_what_it_gives_in_lockstep(seed):
     graph = random_graph(8, seed, directed=False)
-    listens = hears(graph)
+    listens = in_neighbours(graph)
 
     def protocol(i):
         routes = yield from survey(i)

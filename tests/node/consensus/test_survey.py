@@ -8,7 +8,17 @@ import networkx as nx
 import numpy as np
 import pytest
 
-from tests.node.instances import GRAPHS, hears, named, one_way_ring, random_graph, ring, routes, step, tree
+from tests.node.instances import (
+    GRAPHS,
+    in_neighbours,
+    named,
+    one_way_ring,
+    random_graph,
+    ring,
+    routes,
+    step,
+    tree,
+)
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.lockstep import run
@@ -22,7 +32,7 @@ def diameter(graph):
 
 
 def surveyed(graph):
-    return step({i: survey(i) for i in sorted(graph)}, hears(graph), sorted(graph))
+    return step({i: survey(i) for i in sorted(graph)}, in_neighbours(graph), sorted(graph))
 
 
 @pytest.fixture(
@@ -94,7 +104,7 @@ def test_echo_is_one_on_undirected_graphs(surveys):
 
 @pytest.mark.parametrize("name", GRAPHS)
 def test_routes_of_the_named_graphs_are_the_literal_ones(name):
-    got = run({i: survey(i) for i in GRAPHS[name]}, hears(GRAPHS[name]))
+    got = run({i: survey(i) for i in GRAPHS[name]}, in_neighbours(GRAPHS[name]))
     assert got.results == routes(GRAPHS[name])
     assert got.rounds == 2 * diameter(GRAPHS[name]) + 2
 
@@ -103,7 +113,7 @@ def test_ids_ascend_as_text_whatever_their_length():
     graph = nx.relabel_nodes(
         ring(6), dict(zip(sorted(ring(6)), ("n1", "n10", "n2", "B", "a", "_"), strict=True))
     )
-    got = run({i: survey(i) for i in graph}, hears(graph)).results
+    got = run({i: survey(i) for i in graph}, in_neighbours(graph)).results
     assert got == routes(graph)
     assert got["n1"].agents == ("B", "_", "a", "n1", "n10", "n2")
 
@@ -114,7 +124,7 @@ def test_order_of_stepping_does_not_matter(graph):
     one = surveyed(graph)
     for seed in range(3):
         order = [agents[k] for k in np.random.default_rng(seed).permutation(len(agents))]
-        other = step({i: survey(i) for i in order}, hears(graph), order)
+        other = step({i: survey(i) for i in order}, in_neighbours(graph), order)
         assert other.results == one.results
         assert other.left == one.left
 
@@ -125,7 +135,7 @@ def test_every_agent_sends_every_id_exactly_once(directed):
     diameter.
     """
     graph = random_graph(9, 1, directed)
-    for says in surveyed(graph).said.values():
+    for says in surveyed(graph).messages.values():
         ids = [word for say in says for word in flatten(say.body) if isinstance(word, str)]
         assert set(ids) == set(graph)
 
@@ -155,17 +165,19 @@ def find_diameter(me, margin=2):
     while True:
         heard = yield Say((fresh, largest), kind="maximum")
         k += 1
-        fresh = tuple({r for ids, _ in heard.said.values() for r in ids} - known)
+        fresh = tuple({r for ids, _ in heard.messages.values() for r in ids} - known)
         known.update(fresh)
         if not fresh and own is None:
             own = k - 1
-        largest = max(largest, -1 if own is None else own, *(m for _, m in heard.said.values()))
+        largest = max(largest, -1 if own is None else own, *(m for _, m in heard.messages.values()))
         if own is not None and k >= 2 * largest + margin:
             return largest
 
 
 def exact_by_maximum(graph, margin=2):
-    log = step({i: find_diameter(i, margin) for i in sorted(graph)}, hears(graph), sorted(graph), rounds=200)
+    log = step(
+        {i: find_diameter(i, margin) for i in sorted(graph)}, in_neighbours(graph), sorted(graph), rounds=200
+    )
     d = diameter(graph)
     return log.results == dict.fromkeys(graph, d) and set(log.left.values()) == {2 * d + 2}
 
@@ -214,7 +226,9 @@ def test_one_round_less_would_break_on_a_path_of_three():
     the largest eccentricity that an agent knows.
     """
     path = named(nx.path_graph(3))
-    log = step({i: find_diameter(i, margin=1) for i in sorted(path)}, hears(path), sorted(path), rounds=50)
+    log = step(
+        {i: find_diameter(i, margin=1) for i in sorted(path)}, in_neighbours(path), sorted(path), rounds=50
+    )
     assert log.left == {"n00": 5, "n01": 3, "n02": 5}
     assert log.results["n01"] == 1
 

@@ -9,7 +9,7 @@ import networkx as nx
 import numpy as np
 import pytest
 
-from tests.node.instances import hears, named
+from tests.node.instances import in_neighbours, named
 from vicinal.node.consensus._analysis.closed_sets import (
     bitmask_indices,
     find_disjoint_closed_sets,
@@ -49,7 +49,7 @@ def test_honest_agents_agree_within_their_range_despite_f_byzantine_agents(seed)
     rng = np.random.default_rng(seed)
     x = dict(zip(sorted(graph), rng.uniform(0, 1, 14).tolist(), strict=True))
     liars = set(rng.choice(sorted(graph), f, replace=False).tolist())
-    assert find_non_robust_cut(hears(graph), 2 * f + 1) == (None, True)
+    assert find_non_robust_cut(in_neighbours(graph), 2 * f + 1) == (None, True)
     inside = [v for i, v in x.items() if i not in liars]
     history = run_with_byzantine_agents(graph, x, f, liars, 200, seed)
     assert all(min(inside) <= v <= max(inside) for values in history for v in values)
@@ -120,15 +120,15 @@ def check_cut(listens, r, cut):
     ],
 )
 def test_cuts_of_large_graphs_are_found_and_are_cuts(graph, r):
-    listens = hears(named(graph))
+    listens = in_neighbours(named(graph))
     cut, proven = find_non_robust_cut(listens, r)
     assert proven
     check_cut(listens, r, cut)
 
 
 def test_a_large_graph_of_high_degree_is_proven_robust():
-    assert find_non_robust_cut(hears(named(nx.complete_graph(30))), 5) == (None, True)
-    assert find_non_robust_cut(hears(named(nx.circulant_graph(30, [1, 2, 3, 4]))), 3) == (None, True)
+    assert find_non_robust_cut(in_neighbours(named(nx.complete_graph(30))), 5) == (None, True)
+    assert find_non_robust_cut(in_neighbours(named(nx.circulant_graph(30, [1, 2, 3, 4]))), 3) == (None, True)
 
 
 def two_communities(n, r, seed):
@@ -158,7 +158,7 @@ def two_communities(n, r, seed):
 @pytest.mark.parametrize("n", [20, 24, 30, 40, 60])
 @pytest.mark.parametrize("r", [3, 5])
 def test_a_cut_between_two_communities_is_found(n, r):
-    listens = hears(named(two_communities(n, r, seed=n + r)))
+    listens = in_neighbours(named(two_communities(n, r, seed=n + r)))
     cut, proven = find_non_robust_cut(listens, r)
     assert proven
     check_cut(listens, r, cut)
@@ -195,16 +195,18 @@ def test_too_small_a_degree_is_refused_by_everybody_in_the_same_round():
 
     def tell(i):
         try:
-            yield from verify_minimum_degree(i, hears(graph)[i], 1, 2)
+            yield from verify_minimum_degree(i, in_neighbours(graph)[i], 1, 2)
         except NotRobust as error:
             return str(error)
         return None
 
-    found = lockstep.run({i: tell(i) for i in graph}, hears(graph))
+    found = lockstep.run({i: tell(i) for i in graph}, in_neighbours(graph))
     assert found.rounds == 2
     assert all("agent n08 has only 2 neighbours: the cut {n08}" in text for text in found.results.values())
 
 
 def test_enough_neighbours_everywhere_are_accepted():
     graph = named(nx.complete_graph(6))
-    lockstep.run({i: verify_minimum_degree(i, hears(graph)[i], 2, 1) for i in graph}, hears(graph))
+    lockstep.run(
+        {i: verify_minimum_degree(i, in_neighbours(graph)[i], 2, 1) for i in graph}, in_neighbours(graph)
+    )

@@ -8,7 +8,7 @@ import pytest
 
 from tests.node.consensus.bitmasks import decode_agent_bitmask
 from tests.node.consensus.small_graph import GRAPH, configure
-from tests.node.instances import hears, random_graph
+from tests.node.instances import in_neighbours, random_graph
 from tests.node.stepping import feed, join_blocks, trace, trace_block
 from vicinal.interface.registry import block_of
 from vicinal.node.consensus._runs.synchronous_run import run_consensus
@@ -125,7 +125,7 @@ def test_both_forms_of_a_stopping_rule_wait_for_the_last_agent_and_stop_in_the_s
 
 @pytest.mark.parametrize("seed", range(5))
 def test_both_elections_find_the_same_tree_and_know_what_lies_beyond_each_edge(seed):
-    graph = hears(random_graph(9, seed, directed=False))
+    graph = in_neighbours(random_graph(9, seed, directed=False))
     values = dict(zip(graph, np.random.default_rng(seed).normal(size=9).tolist(), strict=True))
     top = sorted(values.values(), reverse=True)[:3]
     singles, rounds = trace(graph, lambda i: convergecast(i, [values[i]], largest=[values[i]], most=3))

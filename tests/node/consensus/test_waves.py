@@ -51,7 +51,7 @@ def test_overflow_reaches_all_agents_in_the_same_round(value):
 
 
 def test_sums_must_fit_and_come_from_a_child():
-    accepts = next(aggregate_over_tree(TREES["7"], WAVES["7"])).accepts_told
+    accepts = next(aggregate_over_tree(TREES["7"], WAVES["7"])).accepts_direct
     assert accepts(np.zeros(5), "8")
     assert not any([accepts(np.zeros(5), "6"), accepts(np.zeros(4), "8"), accepts((0.0,) * 5, "8")])
     assert not accepts(np.zeros(5, np.float32), "8")

@@ -68,10 +68,10 @@ class ScriptedAgent:
         status = AgentStatus(state, 0, 0, self.config.digest(), "theirs")
         self.driver.receive_status(name, replace(status, **fields).pack())
 
-    def message_from(self, name, round_, body=1, *, told=None, epoch=0, incarnation=0, asks=None):
+    def message_from(self, name, round_, body=1, *, direct=None, epoch=0, incarnation=0, asks=None):
         """Deliver a message and return it. Unless ``asks`` is None, it is a retransmission."""
         prefix = codec.Prefix("test", name, incarnation)
-        payload = codec.encode(prefix, epoch, round_, self.say["kind"], body, told)
+        payload = codec.encode(prefix, epoch, round_, self.say["kind"], body, direct)
         if asks is not None:
             payload = codec.encode_retransmission(asks, [payload])
         Dispatcher("test", [self.driver]).deliver(topics.to("test", name, "b"), payload)

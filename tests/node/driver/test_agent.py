@@ -27,13 +27,13 @@ RING = both_ways([("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")])
 CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]  # these edges are one-way
 
 
-def whisper(part, resume=None, rounds=6):
+def whisper(config, resume=None, rounds=6):
     """Run a protocol that sends a direct message to every out-neighbour in each round."""
     total = 0.0
     for k in range(rounds):
-        private = {j: float(ord(j[0]) * (k + 1)) for j in part.heard_by}
+        private = {j: float(ord(j[0]) * (k + 1)) for j in config.out_neighbours}
         heard = yield Say(total, to=private, kind="whisper")
-        total += sum(heard.said.values()) * 1e-3 + sum(heard.told.values())
+        total += sum(heard.messages.values()) * 1e-3 + sum(heard.direct.values())
     return total
 
 
@@ -85,7 +85,7 @@ def test_finished_agent_keeps_serving_a_neighbour_that_still_runs(seed, loss, ed
 
 def test_a_slow_start_of_one_agent_holds_messages_rather_than_losing_them(virtual_network):
     net = virtual_network(PATH, mix, directed=True)
-    for k, name in enumerate(net.parts):
+    for k, name in enumerate(net.configs):
         net.pause(name, 5.0 * k)
     net.run()
     net.assert_equals_lockstep()
@@ -210,7 +210,7 @@ def test_a_neighbour_in_another_protocol_ends_the_run_with_both_kinds_and_the_ro
 
 
 def test_a_protocol_that_raises_is_reported_with_agent_round_and_cause():
-    def broken(part):
+    def broken(config):
         yield Say(1.0, kind="fine")
         raise ZeroDivisionError("no luck")
 
@@ -222,7 +222,7 @@ def test_a_protocol_that_raises_is_reported_with_agent_round_and_cause():
 
 
 def test_neighbour_that_returns_after_finishing_may_announce_a_new_epoch():
-    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire = Wire(make=lambda config: mix(config, rounds=1))
     wire.start()
     wire.message("a", 0)
     wire.message("c", 0)
@@ -248,7 +248,7 @@ def test_agent_back_with_stale_state_learns_it_from_departed_neighbours():
 
 
 def test_agents_that_have_finished_stay_until_their_neighbours_have_too():
-    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire = Wire(make=lambda config: mix(config, rounds=1))
     wire.start()
     wire.message("a", 0)
     wire.message("c", 0)
@@ -261,7 +261,7 @@ def test_agents_that_have_finished_stay_until_their_neighbours_have_too():
 
 
 def test_agent_repeats_its_last_message_before_leaving_a_silent_neighbour():
-    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire = Wire(make=lambda config: mix(config, rounds=1))
     wire.start()
     wire.message("a", 0)
     wire.message("c", 0)
@@ -285,7 +285,7 @@ def test_endless_requests_cause_only_bounded_retransmissions():
 
 
 def test_goodbye_is_resent_to_a_neighbour_that_missed_it():
-    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire = Wire(make=lambda config: mix(config, rounds=1))
     wire.start()
     wire.message("a", 0)
     wire.message("c", 0)
@@ -349,23 +349,23 @@ def test_agent_restarted_after_its_clock_was_set_back_is_accepted(virtual_networ
     net = virtual_network(PATH, mix, directed=True)
     net.run_until(lambda: net.agents["b"].round > 2)
     net.kill("b", float("inf"))
-    client, part = net.client("b tomorrow"), net.parts["b"]
+    client, config = net.client("b tomorrow"), net.configs["b"]
     client.publish(
-        topics.status(part.run, "b"),
-        AgentStatus(DOWN, 10**18, 0, part.digest(), "tomorrow").pack(),
+        topics.status(config.run, "b"),
+        AgentStatus(DOWN, 10**18, 0, config.digest(), "tomorrow").pack(),
         retain=True,
     )
     client.close()
     client = net.client("b today")
     again = AgentDriver(
-        part,
-        lambda part, resume: mix(part),
+        config,
+        lambda config, resume: mix(config),
         client.publish,
         lambda: net.now,
         "today",
         incarnation_if_state_lost=10**17,
     )
-    switchboard = Dispatcher(part.run, [again])
+    switchboard = Dispatcher(config.run, [again])
     client.on_message = switchboard.deliver
     client.subscribe(switchboard.subscribed_topics())
     net.call_later(0.01, again.announce_ready)
@@ -376,9 +376,11 @@ def test_agent_restarted_after_its_clock_was_set_back_is_accepted(virtual_networ
 def test_two_processes_of_one_agent_in_a_network_end_the_later_one_only(virtual_network):
     net = virtual_network(PATH, mix, directed=True)
     net.run_until(lambda: net.agents["b"].round > 2)
-    client, part = net.client("b again"), net.parts["b"]
-    second = AgentDriver(part, lambda part, resume: mix(part), client.publish, lambda: net.now, nonce="later")
-    switchboard = Dispatcher(part.run, [second])
+    client, config = net.client("b again"), net.configs["b"]
+    second = AgentDriver(
+        config, lambda config, resume: mix(config), client.publish, lambda: net.now, nonce="later"
+    )
+    switchboard = Dispatcher(config.run, [second])
     client.on_message = switchboard.deliver
     client.subscribe(switchboard.subscribed_topics())
     net.call_later(0.01, second.announce_ready)
@@ -497,7 +499,7 @@ def test_the_first_round_is_timed_when_it_completes():
 
 
 def test_an_agent_publishes_its_status_when_it_leaves():
-    wire = Wire(make=lambda part: mix(part, rounds=1))
+    wire = Wire(make=lambda config: mix(config, rounds=1))
     wire.start()
     wire.message("a", 0)
     wire.message("c", 0)

@@ -34,14 +34,14 @@ def parts_of(edges, tick=None):
     return harness.parts_of(edges, **how)
 
 
-def listen(part, resume=None, ticks=10**9):
+def listen(config, resume=None, ticks=10**9):
     """Send a text message at each tick, and keep all received messages in the snapshot."""
     k, heard = resume if resume is not None else (0, ())
     while k < ticks:
         ears = yield Say(
-            f"{part.agent}{k}", kind="listen", accepts=lambda b, src: type(b) is str, snapshot=(k, heard)
+            f"{config.agent}{k}", kind="listen", accepts=lambda b, src: type(b) is str, snapshot=(k, heard)
         )
-        heard = (*heard, "".join(f"{j}:{body} " for j, body in ears.said.items()).strip())
+        heard = (*heard, "".join(f"{j}:{body} " for j, body in ears.messages.items()).strip())
         k += 1
     return heard
 
@@ -51,13 +51,13 @@ class Wire:
 
     def __init__(self, name="b", make=listen, tick=TICK, edges=PATH, **how):
         self.now, self.out = 0.0, []
-        self.part = parts_of(edges, tick=tick)[name]
+        self.config = parts_of(edges, tick=tick)[name]
         self.make = make
         self.start_again(**how)
 
     def start_again(self, **how):
         self.agent = AgentDriver(
-            self.part,
+            self.config,
             self.make,
             lambda topic, payload, *, retain=False: self.out.append((topic, payload, retain)),
             lambda: self.now,
@@ -69,7 +69,7 @@ class Wire:
         return [codec.decode(p).body for t, p, _ in self.out if t.endswith("/say")]
 
     def status(self, name, state="up", nonce="theirs", incarnation=0, epoch=0):
-        payload = AgentStatus(state, incarnation, epoch, self.part.digest(), nonce).pack()
+        payload = AgentStatus(state, incarnation, epoch, self.config.digest(), nonce).pack()
         self.agent.receive_status(name, payload)
 
     def start(self):
@@ -293,12 +293,12 @@ def test_an_agent_without_its_memory_waits_for_all_hellos_and_opens_an_epoch():
 # Tests over the virtual network
 
 
-def average(part, resume=None, rule="windows"):
+def average(config, resume=None, rule="windows"):
     """Run average consensus on the values 0 for agent a, 1 for agent b and so on, with a round-based stopping
     rule.
     """
-    x = float(ord(part.agent) - ord("a"))
-    hears = part.hears
+    x = float(ord(config.agent) - ord("a"))
+    in_neighbours = config.in_neighbours
 
     def side(state):
         return windows(2, 1e-6, state) if rule == "windows" else counters(3, state)
@@ -306,8 +306,8 @@ def average(part, resume=None, rule="windows"):
     local = None if rule == "windows" else 1e-7
     fold = {} if rule == "windows" else {"fold": throughout}
     return together(
-        lambda r: ratio(x, hears, tolerance=local, resume=r),
-        lambda r: in_rounds(side, hears, resume=r, **fold),
+        lambda r: ratio(x, in_neighbours, tolerance=local, resume=r),
+        lambda r: in_rounds(side, in_neighbours, resume=r, **fold),
         resume,
     )
 
@@ -330,9 +330,9 @@ def pulse(agent):
 @pytest.mark.parametrize("rule", ["windows", "counters"])
 @pytest.mark.parametrize("seed", range(4))
 def test_averages_are_correct_and_stop_together_under_loss_delay_and_jitter(seed, rule):
-    parts = parts_of(RING, tick=TICK)
-    parts["c"] = replace(parts["c"], tick=10 * TICK)
-    net = Network(parts, partial(average, rule=rule), seed, durable=False, fate=lossy(0.3, 10 * TICK))
+    configs = parts_of(RING, tick=TICK)
+    configs["c"] = replace(configs["c"], tick=10 * TICK)
+    net = Network(configs, partial(average, rule=rule), seed, durable=False, fate=lossy(0.3, 10 * TICK))
     results = net.run(limit=3000.0)
     assert all(abs(r.estimate - 1.5) <= 1e-6 for r in results.values())
     assert len({pulse(agent) for agent in net.agents.values()}) == 1
@@ -374,8 +374,8 @@ def test_killed_agents_recover_with_the_same_accuracy(seed, rule, kind):
 
 
 def test_lossless_network_costs_one_message_per_tick_and_no_retransmissions():
-    parts = parts_of(RING, tick=TICK)
-    net = Network(parts, partial(listen, ticks=20), durable=False, fate=uniform_delay(0.001, 0.002))
+    configs = parts_of(RING, tick=TICK)
+    net = Network(configs, partial(listen, ticks=20), durable=False, fate=uniform_delay(0.001, 0.002))
     net.run_until(lambda: all(a.protocol_instance.finished for a in net.agents.values()), 100.0)
     assert [agent.traffic.sent for agent in net.agents.values()] == [20] * 4
 
@@ -392,9 +392,9 @@ def test_store_of_another_format_is_ignored():
 def test_a_restart_resumes_from_the_latest_snapshot():
     resumed = []
 
-    def protocol(part, resume):
+    def protocol(config, resume):
         resumed.append(resume and resume[0])
-        return listen(part, resume)
+        return listen(config, resume)
 
     store = MemoryStore()
     wire = Wire(make=protocol, store=store, snapshot_every=3)

@@ -21,7 +21,7 @@ def test_nothing_of_an_earlier_epoch_counts_in_the_next():
     assert agent.ended == 1
     agent.status_from("a", "done", words=2)
     agent.play(3)
-    assert [heard.said for heard in agent.heard] == [{"a": 1, "c": 1}] * 3
+    assert [heard.messages for heard in agent.heard] == [{"a": 1, "c": 1}] * 3
     assert agent.driver.waiting_for() == ("a", "c")
     assert [(batch.epoch, len(batch.rounds)) for batch in agent.take_batches()] == [(0, 1), (1, 3)]
 
@@ -32,7 +32,7 @@ def test_an_asynchronous_agent_begins_an_epoch_without_old_messages_or_departure
     agent.status_from("a", "quit")
     agent.status_from("c", epoch=1)
     agent.wait(0.25)
-    assert [(heard.said, heard.gone) for heard in agent.heard] == [({}, ())]
+    assert [(heard.messages, heard.gone) for heard in agent.heard] == [({}, ())]
 
 
 @pytest.mark.parametrize(("config", "epoch"), [(CONFIG, 5), (REJOINING, 4)], ids=["restart", "rejoin"])
@@ -74,8 +74,8 @@ def test_a_neighbour_that_never_connects_is_left_out_without_a_new_epoch():
     agent.wait(3.75, lambda: agent.status_from("c"))
     assert agent.configs == []
     agent.wait(0.5)
-    assert [(config.epoch, config.hears) for config in agent.configs] == [(0, ("c",))]
-    assert [heard.said for heard in agent.play(1).heard] == [{"c": 1}]
+    assert [(config.epoch, config.in_neighbours) for config in agent.configs] == [(0, ("c",))]
+    assert [heard.messages for heard in agent.play(1).heard] == [{"c": 1}]
 
 
 @pytest.mark.parametrize(
@@ -152,5 +152,9 @@ def test_a_header_names_the_round_of_this_epoch_in_which_the_incarnation_began()
 
 
 def test_an_agent_without_any_neighbour_starts_over_when_it_has_lost_its_state():
-    driver = ScriptedAgent(replace(CONFIG, hears=(), heard_by=()), rounds=2, incarnation=1).start("").driver
+    driver = (
+        ScriptedAgent(replace(CONFIG, in_neighbours=(), out_neighbours=()), rounds=2, incarnation=1)
+        .start("")
+        .driver
+    )
     assert (driver.epoch, driver.result) == (1, {"rounds": 2})

@@ -168,7 +168,7 @@ def test_forced_restarts_of_an_agent_are_bounded():
     wire = Wire()
     wire.agent = AgentDriver(
         parts_of([("a", "b"), ("b", "c")])["b"],
-        lambda part, resume: mix(part),
+        lambda config, resume: mix(config),
         wire.publish,
         lambda: wire.now,
         nonce="mine",
@@ -212,11 +212,11 @@ def test_process_with_many_agents_allows_fewer_forced_restarts():
 @pytest.mark.parametrize("storm", ["newer epochs", "leaving and coming back"])
 def test_network_survives_a_restart_storm_and_ends_without_the_hostile_agent(storm):
     edges = [("a", "b"), ("b", "c"), ("c", "a"), ("c", "d"), ("d", "a")]
-    parts = parts_of(edges, on_down="continue", grace=2.0)
-    net = Network(parts, lambda part, resume: mix(part), seed=3, durable=False)
+    configs = parts_of(edges, on_down="continue", grace=2.0)
+    net = Network(configs, lambda config, resume: mix(config), seed=3, durable=False)
     net.call_later(0.001, lambda: net.kill("d", float("inf")))
     hostile = net.client("hostile")
-    digest, sent = parts["a"].digest(), [0]
+    digest, sent = configs["a"].digest(), [0]
 
     def speak():
         k = sent[0] = sent[0] + 1
@@ -245,7 +245,8 @@ def test_network_survives_a_restart_storm_and_ends_without_the_hostile_agent(sto
     net.run_until(lambda: all(agent.state in (LINGERING, GONE) for agent in honest), limit=60.0)
     rest = parts_of([("a", "b"), ("b", "c"), ("c", "a")])
     expected = lockstep.run(
-        {name: mix(part) for name, part in rest.items()}, {name: part.hears for name, part in rest.items()}
+        {name: mix(config) for name, config in rest.items()},
+        {name: config.in_neighbours for name, config in rest.items()},
     )
     assert {agent.id: agent.result for agent in honest} == expected.results
 
@@ -308,11 +309,11 @@ def test_rounds_far_ahead_are_counted_and_not_kept():
 # Tests of messages that contain huge numbers
 
 
-def squares(part):
+def squares(config):
     total = 0.0
     while True:
         heard = yield Say(total, kind="mix", accepts=lambda body, src: type(body) is float)
-        total = sum(float(np.multiply(x, x)) for x in heard.said.values())
+        total = sum(float(np.multiply(x, x)) for x in heard.messages.values())
 
 
 @pytest.mark.filterwarnings("ignore:overflow encountered")
@@ -324,7 +325,7 @@ def test_failure_after_a_huge_number_names_its_sender():
 
 
 def test_a_failure_after_ordinary_numbers_names_nobody_else():
-    def failing(part):
+    def failing(config):
         yield Say(0.0, kind="mix")
         raise KeyError("x")
 
@@ -376,9 +377,9 @@ def test_invented_agents_end_discovery_before_memory_fills(monkeypatch):
 
 
 def test_sender_of_a_message_too_large_to_forward_is_named():
-    def gathering(part):
+    def gathering(config):
         heard = yield Say((), kind="mix")
-        yield Say((part.agent, *heard.said.values()), kind="mix")
+        yield Say((config.agent, *heard.messages.values()), kind="mix")
 
     wire = playing(make=gathering)
     wire.message("a", 0, body=("x" * 300,))

@@ -104,7 +104,7 @@ def test_silence_of_an_agent_in_the_same_process_makes_no_suspect_until_their_li
     assert liveness.suspected_neighbours().keys() == {"a", "b"}
 
 
-def slow(part, resume=None):
+def slow(config, resume=None):
     from vicinal.node.protocol import Say
 
     for _ in range(10_000):

@@ -30,11 +30,11 @@ def parts(edges=RING, rules=SET, **how):
     return parts_of(edges, rules=rules, private=VALUES, on_down="continue", grace=GRACE, **how)
 
 
-def long(part, resume=None):
+def long(config, resume=None):
     """Idle for 300 rounds to leave time for faults, then collect the values of all agents."""
     for _ in range(300):
         yield Say(None, kind="long")
-    return (yield from protocol_of(part))
+    return (yield from protocol_of(config))
 
 
 def network(edges=RING, rules=SET, seed=0, faults=None, make=long, **how):
@@ -63,7 +63,7 @@ def components(left):
             i = fringe.pop()
             if i not in group:
                 group.add(i)
-                fringe.extend(left[i].hears)
+                fringe.extend(left[i].in_neighbours)
         seen |= group
         found.append(sorted(group))
     return found
@@ -72,7 +72,7 @@ def components(left):
 def assert_equals_lockstep_of_what_is_left(net, make=long):
     left = survivors(net)
     for group in components(left):
-        ended = lockstep.run({i: make(left[i]) for i in group}, {i: left[i].hears for i in group})
+        ended = lockstep.run({i: make(left[i]) for i in group}, {i: left[i].in_neighbours for i in group})
         assert len({net.agents[i].epoch for i in group}) == 1
         for i in group:
             assert net.agents[i].state == GONE
@@ -143,7 +143,7 @@ def test_agent_that_returns_after_being_given_up_is_readmitted():
     net.run_until(lambda: "c" in net.agents["b"].neighbours.absent)
     gave_up = net.agents["b"].epoch
     net.run(300.0)
-    assert len(survivors(net)["c"].hears) == 2
+    assert len(survivors(net)["c"].in_neighbours) == 2
     assert {agent.result.agents for agent in net.agents.values()} == {6}
     assert min(agent.epoch for agent in net.agents.values()) > gave_up
     assert_equals_lockstep_of_what_is_left(net)
@@ -170,10 +170,10 @@ def test_partition_gives_two_components_that_merge_again():
     assert_equals_lockstep_of_what_is_left(net, slowly)
 
 
-def slowly(part, resume=None):
+def slowly(config, resume=None):
     for _ in range(3000):
         yield Say(None, kind="slowly")
-    return (yield from protocol_of(part))
+    return (yield from protocol_of(config))
 
 
 def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either():
@@ -181,7 +181,7 @@ def test_a_link_on_which_nothing_passes_in_one_direction_is_not_used_in_either()
     net = network(seed=4, faults=dead)
     net.run(2000.0)
     left = survivors(net)
-    assert (left["a"].hears, left["b"].hears) == (("f",), ("c",))
+    assert (left["a"].in_neighbours, left["b"].in_neighbours) == (("f",), ("c",))
     assert_equals_lockstep_of_what_is_left(net)
 
 
@@ -244,11 +244,11 @@ def test_asynchronous_run_restarts_without_a_dead_agent(seed):
     assert all(abs(agent.result.value[0] - mean) <= 1e-6 for agent in net.agents.values())
 
 
-def plain_averaging(part, resume=None):
+def plain_averaging(config, resume=None):
     """Return an averaging protocol that has no network discovery and no stopping rule. It continues if a
     neighbour is lost.
     """
-    return ratio(part.utility["value"][0], part.hears, max_rounds=800, resume=resume)
+    return ratio(config.private["value"][0], config.in_neighbours, max_rounds=800, resume=resume)
 
 
 @pytest.mark.parametrize("kill", [False, True])
@@ -288,16 +288,16 @@ class Wire:
 
     def __init__(self, on_down="continue", make=None):
         self.now, self.out = 0.0, []
-        self.part = AgentConfig("b", "test", ("a", "c"), ("a", "c"), {}, {}, on_down=on_down, grace=GRACE)
-        self.agent = AgentDriver(self.part, make or self.talk, self.publish, lambda: self.now, nonce="mine")
+        self.config = AgentConfig("b", "test", ("a", "c"), ("a", "c"), {}, {}, on_down=on_down, grace=GRACE)
+        self.agent = AgentDriver(self.config, make or self.talk, self.publish, lambda: self.now, nonce="mine")
         self.agent.announce_ready()
         self.status("b", nonce="mine")
 
     @staticmethod
-    def talk(part, resume=None):
+    def talk(config, resume=None):
         k = 0
         while True:
-            yield Say((part.hears, k), kind="talk")
+            yield Say((config.in_neighbours, k), kind="talk")
             k += 1
 
     def publish(self, topic, payload, *, retain=False):
@@ -306,7 +306,7 @@ class Wire:
     def status(self, src, state="up", nonce="theirs", **how):
         said = {"incarnation": 0, "epoch": 0, **how}
         self.agent.receive_status(
-            src, AgentStatus(state, digest=self.part.digest(), nonce=nonce, **said).pack()
+            src, AgentStatus(state, digest=self.config.digest(), nonce=nonce, **said).pack()
         )
 
     def say(self, src, round_=0, epoch=0, incarnation=0):
@@ -437,14 +437,14 @@ def test_too_few_agents_wait_for_others_instead_of_ending():
 
 
 def test_neighbour_state_is_ordered_and_small():
-    part = AgentConfig("b", "test", ("c", "a"), ("c", "a"), {}, {}, on_down="continue")
-    known = NeighbourStates(part, 0.0)
-    assert known.current_config is part
-    assert (known.everybody, known.peers, known.hears) == (("a", "c"),) * 3
+    config = AgentConfig("b", "test", ("c", "a"), ("c", "a"), {}, {}, on_down="continue")
+    known = NeighbourStates(config, 0.0)
+    assert known.current_config is config
+    assert (known.everybody, known.peers, known.in_neighbours) == (("a", "c"),) * 3
     known.exclude({"c": "why"}, 0.0)
-    assert (known.current_config.hears, known.current_config.heard_by) == (("a",), ("a",))
+    assert (known.current_config.in_neighbours, known.current_config.out_neighbours) == (("a",), ("a",))
     known.readmit("c")
-    assert known.current_config is part
+    assert known.current_config is config
 
 
 @pytest.mark.extended("takes over a quarter of a second")

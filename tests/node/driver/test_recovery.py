@@ -22,46 +22,46 @@ CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]
 ROUNDS = 40
 
 
-def mix(part, resume=None):
+def mix(config, resume=None):
     """Run a protocol whose result depends on every message, with a snapshot in each round."""
-    x, k = resume if resume is not None else (np.array([ord(part.agent[0]) / 7.0, 1.0 / 3.0]), 0)
+    x, k = resume if resume is not None else (np.array([ord(config.agent[0]) / 7.0, 1.0 / 3.0]), 0)
     while k < ROUNDS:
         heard = yield Say(x * 1.1 + k, kind="mix", snapshot=(x, k))
-        x, k = np.sin(sum(heard.said.values(), x)), k + 1
+        x, k = np.sin(sum(heard.messages.values(), x)), k + 1
     return tuple(x.tolist())
 
 
-def whisper(part, resume=None):
+def whisper(config, resume=None):
     """Run a protocol that uses direct messages, with a snapshot in each round."""
-    total, k = resume if resume is not None else (float(ord(part.agent[0])), 0)
+    total, k = resume if resume is not None else (float(ord(config.agent[0])), 0)
     while k < ROUNDS:
-        private = {j: float(ord(j[0]) * (k + 1)) for j in part.heard_by}
+        private = {j: float(ord(j[0]) * (k + 1)) for j in config.out_neighbours}
         heard = yield Say(total, to=private, kind="whisper", snapshot=(total, k))
-        total, k = total + sum(heard.said.values()) * 1e-3 + sum(heard.told.values()), k + 1
+        total, k = total + sum(heard.messages.values()) * 1e-3 + sum(heard.direct.values()), k + 1
     return total
 
 
-def stopping(part, resume=None):
+def stopping(config, resume=None):
     """Run an averaging protocol until the stopping rule ``counters`` stops all agents in the same round."""
 
     def average(state):
-        x, quiet = state if state is not None else (float(ord(part.agent[0])), False)
+        x, quiet = state if state is not None else (float(ord(config.agent[0])), False)
         while True:
             heard = yield Say(x, kind="average", report=quiet, snapshot=(x, quiet))
-            new = (x + sum(heard.said.values())) / (1 + len(heard.said))
+            new = (x + sum(heard.messages.values())) / (1 + len(heard.messages))
             x, quiet = new, abs(new - x) <= 1e-3
-            if heard.verdict is not None:
+            if heard.decision is not None:
                 return x
 
     return together(average, lambda state: counters(3, state), resume)
 
 
-def nested(part, resume=None):
+def nested(config, resume=None):
     """Run two sub-protocols in sequence. Crash recovery must not resume from a snapshot that a
     sub-protocol takes, because that snapshot lacks the state of this outer generator.
     """
-    x = yield from mix(part)
-    y = yield from mix(part)
+    x = yield from mix(config)
+    y = yield from mix(config)
     return x + y
 
 
@@ -80,7 +80,7 @@ def test_a_killed_agent_comes_back_and_nothing_changes(virtual_network, edges, p
         net = virtual_network(edges, protocol, seed, directed=edges is CYCLE, snapshot_every=7)
         rng = random.Random(seed)
         for _ in range(5):
-            at, victim = rng.uniform(0.0, 0.8), rng.choice(sorted(net.parts))
+            at, victim = rng.uniform(0.0, 0.8), rng.choice(sorted(net.configs))
             net.call_later(at, partial(net.kill, victim, rng.uniform(0.01, 0.5)))
         net.run()
         net.assert_equals_lockstep()
@@ -127,9 +127,9 @@ def test_an_agent_that_lost_its_memory_opens_an_epoch_and_the_answer_is_the_same
 def test_all_agents_killed_at_once_go_on_from_their_stores(virtual_network):
     net = virtual_network(PATH, mix, snapshot_every=7)
     net.run_until(lambda: net.agents["b"].round >= 20)
-    for name in net.parts:
+    for name in net.configs:
         net.kill(name, 0.1)
-    net.run_until(lambda: len(net.agents) == len(net.parts))
+    net.run_until(lambda: len(net.agents) == len(net.configs))
     assert min(a.round for a in net.agents.values()) >= 18
     net.run()
     net.assert_equals_lockstep()

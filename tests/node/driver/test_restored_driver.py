@@ -112,7 +112,7 @@ def test_a_departure_reaches_an_asynchronous_protocol_once_even_across_a_crash(s
     restored = ScriptedAgent(ASYNCHRONOUS, store=store, snapshot_every=1).start("c")
     for each in (agent, restored):
         each.wait(0.25)
-        steps = [(list(heard.said), heard.gone) for heard in each.heard]
+        steps = [(list(heard.messages), heard.gone) for heard in each.heard]
         assert steps == [(["a", "c"], ()), (["c"], ("a",)), (["c"], ())]
         assert each.take_messages()[-1] == ("c", 3)
     assert [codec.decode(payload).src for payload in store.saved.newest] == ["c"]

@@ -138,7 +138,7 @@ def test_observed_loss_triggers_eager_requests_and_repeated_retransmissions(how)
 
 
 def test_eager_requests_follow_the_measured_response_time():
-    wire = Wire(make=lambda part: mix(part, rounds=200))
+    wire = Wire(make=lambda config: mix(config, rounds=200))
     wire.start()
     wire.agent.handle_reconnection()
     for there_and_back, pause in ((0.3, 0.3), (0.002, MIN_TIMEOUT)):

@@ -48,7 +48,7 @@ def test_a_broadcast_costs_nothing_against_the_direction_of_an_edge(body, to, re
     def protocol(config, resume):
         yield Say(body, to=to)
 
-    config = replace(ASYNCHRONOUS, hears=("a",), heard_by=("c",), _is_user_protocol=True)
+    config = replace(ASYNCHRONOUS, in_neighbours=("a",), out_neighbours=("c",), _is_user_protocol=True)
     agent = ScriptedAgent(config, protocol=protocol).start()
     assert [receiver for receiver, _ in agent.take_messages()] == receivers
     assert list_logged_costs(agent.driver.protocol_instance.send_log).tolist() == [[0, *costs]]
@@ -71,24 +71,24 @@ def test_a_message_to_a_stranger_is_noted():
 
 
 def test_an_asynchronous_agent_gets_direct_messages_from_its_listeners():
-    agent = ScriptedAgent(replace(ASYNCHRONOUS, hears=("a",))).start()
-    agent.message_from("c", 0, None, told="reply")
+    agent = ScriptedAgent(replace(ASYNCHRONOUS, in_neighbours=("a",))).start()
+    agent.message_from("c", 0, None, direct="reply")
     agent.wait(0.25)
-    assert agent.heard[0].told == {"c": "reply"}
+    assert agent.heard[0].direct == {"c": "reply"}
 
 
 @pytest.mark.parametrize(
-    ("validators", "body", "told", "steps"),
+    ("validators", "body", "direct", "steps"),
     [
-        (["accepts_told"], 1, 2, 0),
-        (["accepts_told"], 2, 1, 1),
-        (["accepts_told"], 2, None, 1),
-        (["accepts", "accepts_told"], 2, 1, 0),
+        (["accepts_direct"], 1, 2, 0),
+        (["accepts_direct"], 2, 1, 1),
+        (["accepts_direct"], 2, None, 1),
+        (["accepts", "accepts_direct"], 2, 1, 0),
     ],
 )
-def test_broadcast_and_direct_message_must_each_pass_their_validator(validators, body, told, steps):
+def test_broadcast_and_direct_message_must_each_pass_their_validator(validators, body, direct, steps):
     agent = ScriptedAgent(say=dict.fromkeys(validators, is_one)).start()
-    agent.message_from("a", 0, body, told=told)
+    agent.message_from("a", 0, body, direct=direct)
     agent.message_from("c", 0)
     assert agent.driver.round == steps
 
@@ -98,7 +98,7 @@ def test_messages_from_before_the_first_step_are_validated_too():
     agent.message_from("a", 0, 2)
     agent.message_from("c", 0, 1)
     agent.start().wait(0.25)
-    assert agent.heard[0].said == {"c": 1}
+    assert agent.heard[0].messages == {"c": 1}
 
 
 @pytest.mark.parametrize(

@@ -50,13 +50,13 @@ def test_two_crashes_in_any_round_change_no_row(step, expected):
 
 
 def test_an_agent_that_resumes_between_two_measurements_records_the_second():
-    def measure_rarely(part, resume=None):
+    def measure_rarely(config, resume=None):
         for round_ in range(resume or 0, 30):
             # A message carries the measurement of the round before.
             yield Say(0.0, snapshot=round_, record={"x": 1.0} if round_ in (8, 19) else None)
 
-    parts = {i: replace(part, record_every=10) for i, part in parts_of([("a", "b")]).items()}
-    network = Network(parts, measure_rarely, snapshot_every=13)
+    configs = {i: replace(config, record_every=10) for i, config in parts_of([("a", "b")]).items()}
+    network = Network(configs, measure_rarely, snapshot_every=13)
     network.run_until(lambda: network.agents["a"].round >= 15)
     network.kill("a", 0.1)
     network.run()

@@ -15,14 +15,14 @@ from vicinal.node.protocol import Say
 PATH = both_ways([("a", "b"), ("b", "c")])
 
 
-def mix(part, resume=None, rounds=12):
+def mix(config, resume=None, rounds=12):
     """Run a protocol whose result depends on every message and on the order of summation."""
-    x = np.array([float(ord(part.agent[0])) / 7.0, 1.0 / 3.0])
+    x = np.array([float(ord(config.agent[0])) / 7.0, 1.0 / 3.0])
     for k in range(rounds):
         heard = yield Say(
             x * 1.1 + k, kind="mix", accepts=lambda b, src: type(b) is np.ndarray and b.shape == (2,)
         )
-        x = np.sin(sum(heard.said.values(), x))
+        x = np.sin(sum(heard.messages.values(), x))
     return tuple(x.tolist())
 
 
@@ -31,11 +31,11 @@ class Wire:
 
     def __init__(self, name="b", edges=PATH, make=mix, **changes):
         self.now, self.out = 0.0, []
-        part = replace(parts_of(edges, directed=True)[name], **changes)
+        config = replace(parts_of(edges, directed=True)[name], **changes)
         self.agent = AgentDriver(
-            part, lambda part, resume: make(part), self.publish, lambda: self.now, nonce="mine"
+            config, lambda config, resume: make(config), self.publish, lambda: self.now, nonce="mine"
         )
-        self.digest = part.digest()
+        self.digest = config.digest()
 
     def publish(self, topic, payload, *, retain=False):
         self.out.append((topic, payload, retain))

@@ -32,19 +32,19 @@ FORMAT_2 = {
 )
 def test_only_an_edited_utility_opens_a_new_epoch(agent, sigma, epoch, shares, tmp_path):
     wants = {i: {"theta": -0.5, "sigma": 7.0 + k % 3} for k, i in enumerate("abcdef")}
-    parts = scenario_from_arguments(
+    configs = scenario_from_arguments(
         nx.cycle_graph(wants), utilities=wants, capacities=[18.0], agent="summary"
     ).parts("run")
     with ExitStack() as stack:
 
         def store(name):
-            return stack.enter_context(closing(open_store(parts[name], tmp_path / name, sync=False)))
+            return stack.enter_context(closing(open_store(configs[name], tmp_path / name, sync=False)))
 
-        network = Network(parts, protocol_of, store=store)
+        network = Network(configs, protocol_of, store=store)
         network.run_until(lambda: agent in network.agents and network.agents[agent].result is not None)
         network.kill(agent)
-        parts[agent] = replace(parts[agent], utility={**parts[agent].utility, "sigma": [sigma]})
-        network.parts[agent], network.world.stores[agent] = parts[agent], store(agent)
+        configs[agent] = replace(configs[agent], private={**configs[agent].private, "sigma": [sigma]})
+        network.configs[agent], network.world.stores[agent] = configs[agent], store(agent)
         network.advance(2.0)
         results = network.run()
     assert [results[i].allocation[0] for i in wants] == pytest.approx(shares, rel=1e-5)
@@ -62,7 +62,7 @@ def test_other_neighbours_and_edited_code_discard_the_saved_state(tmp_path, monk
         store.begin(0)
         store.reset(StoredState(3))
     assert open_store(part, tmp_path, sync=False).load() == (0, StoredState(3))
-    assert open_store(replace(part, hears=("c",)), tmp_path, sync=False).load() == (0, None)
+    assert open_store(replace(part, in_neighbours=("c",)), tmp_path, sync=False).load() == (0, None)
     module.write_text("class Comfort: slope = 2")
     assert open_store(part, tmp_path, sync=False).load() == (0, None)
     del sys.modules["edited_comfort"]

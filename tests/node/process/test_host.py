@@ -140,7 +140,7 @@ def measure_much(config):
 )
 @in_virtual_time
 async def test_many_rows_and_long_estimates_are_published_ahead_of_the_interval(broker, rounds, long, early):
-    configs = configs_of(rules={"rounds": rounds, "long": long}, hears=(), heard_by=())
+    configs = configs_of(rules={"rounds": rounds, "long": long}, in_neighbours=(), out_neighbours=())
     RunningHost("a", configs, measure_much, recorded=True)
     await asyncio.sleep(1)
     [at] = [at for at, topic, _ in broker.published if topic.endswith("telemetry")]
@@ -266,7 +266,7 @@ def double_the_input(config):
 
 @in_virtual_time
 async def test_arrays_travel_inside_the_configuration_and_the_result(tmp_path):
-    configs = configs_of(utility=attach_arrays(to_plain({"x": np.array([1, -3])})[0]))
+    configs = configs_of(private=attach_arrays(to_plain({"x": np.array([1, -3])})[0]))
     running = RunningHost("abc", configs, double_the_input, arrays_in=str(tmp_path), released=True)
     assert await running.ends_within(1)
     result = json.loads(json.dumps(running.results()["a"]["result"]))
@@ -276,7 +276,7 @@ async def test_arrays_travel_inside_the_configuration_and_the_result(tmp_path):
 @in_virtual_time
 async def test_agents_of_one_host_must_agree_on_the_rules():
     configs = configs_of()
-    configs["c"] = replace(configs["c"], contract={"rounds": 4})
+    configs["c"] = replace(configs["c"], rules={"rounds": 4})
     with pytest.raises(AgentError, match="rules"):
         await RunningHost("abc", configs).ends_within(1)
 

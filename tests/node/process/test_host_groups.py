@@ -19,7 +19,7 @@ EDGES = ["ab", "bc", "cd", "be"]
 def start_groups(configs, protocol=count_rounds, **start):
     groups = []
     for host in ("ab", "cd", "e"):
-        neighbours = {j for i in host for j in configs[i].hears + configs[i].heard_by}
+        neighbours = {j for i in host for j in configs[i].in_neighbours + configs[i].out_neighbours}
         homes = {j: HOMES[j] for j in neighbours if j not in host}
         party = {"host": host, "homes": homes, "hosts": 3, "block": VECTORISED_FACTORY}
         groups.append(RunningHost(host, configs, protocol, party=party, **start))

@@ -26,7 +26,7 @@ def restore_signal_handler():
 def async_configs(function, **changes):
     rules = {"mechanism": "async", "function": f"{__name__}:{function.__name__}", "rules": {}, **ASYNC_DRIVER}
     rules |= {"duration": 2.0, "tick": 0.5, "seed": 0}
-    return configs_of(rules=rules, utility={"value": {}}, **changes)
+    return configs_of(rules=rules, private={"value": {}}, **changes)
 
 
 async def run(function, shares, *, is_local=True, **start):

@@ -43,7 +43,7 @@ INVALID_CHANGES = {
 
 @pytest.fixture
 def agent():
-    config = replace(CONFIG, contract=USERS_RULES, _is_user_protocol=True)
+    config = replace(CONFIG, rules=USERS_RULES, _is_user_protocol=True)
     return SingleAgent(ScriptedAgent(config, rounds=1, say={"to": {"z": 1}}).start().play(1).driver)
 
 

@@ -27,7 +27,7 @@ def restore_signal_handler():
 async def start(function, *, tick=0.1, duration=1.0, **changes):
     rules = {"mechanism": "async", "function": f"{__name__}:{function.__name__}", "rules": {}, **ASYNC_DRIVER}
     rules |= {"duration": duration, "tick": tick, "seed": 0}
-    configs = configs_of(rules=rules, utility={"value": {}})
+    configs = configs_of(rules=rules, private={"value": {}})
     running = RunningHost("a", {"a": replace(configs["a"], **changes)}, began=None, recorded=True)
     await asyncio.sleep(BEGAN)
     running.host.clock.begin_at(UNIX_START + BEGAN)

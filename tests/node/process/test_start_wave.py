@@ -22,7 +22,7 @@ async def greet_once(node):
 async def run_hosts(edges, shares, late, **start):
     """Start the host ``late`` a second after the others, and return all final reports."""
     rules = async_configs(greet_once)["a"].rules | {"function": f"{__name__}:greet_once"}
-    configs = configs_of(edges, rules, utility={"value": {}})
+    configs = configs_of(edges, rules, private={"value": {}})
     tree = plan_start_tree(WITHOUT_FAULTS, configs, shares)
     hosts = []
     for share in sorted(shares, key=lambda share: share == late):

@@ -63,7 +63,7 @@ def test_a_script_from_another_python_is_refused():
 @pytest.mark.parametrize(("family", "state"), [("custom", None), ("other", StoredState(3))])
 def test_a_saved_state_is_void_once_the_code_of_its_utility_is_edited(file, tmp_path, family, state):
     sys.path.append(str(file.parent))
-    config = configs_of(utility={"family": family, "class": "hosted_module:protocol"})["a"]
+    config = configs_of(private={"family": family, "class": "hosted_module:protocol"})["a"]
     with closing(open_store(config, tmp_path, sync=False)) as store:
         store.reset(StoredState(3))
     file.write_bytes(SOURCE + b"RATE = 2\n")

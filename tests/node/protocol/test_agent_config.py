@@ -14,7 +14,7 @@ from vicinal.node.protocol._rules.wire_format import wire_format_from_arguments,
 from vicinal.node.protocol.plain_data import to_plain_data
 
 REQUIRED = {"agent": "a", "run": "run", "hears": ("b",), "heard_by": ("c",), "utility": {}, "contract": {}}
-CONFIG = AgentConfig(**REQUIRED)
+CONFIG = AgentConfig("a", "run", in_neighbours=("b",), out_neighbours=("c",), private={}, rules={})
 
 
 def test_a_configuration_survives_json():
@@ -50,7 +50,7 @@ def test_unknown_and_missing_keys_are_named():
 def test_the_digest_covers_exactly_the_settings_that_neighbours_must_share():
     shared = [
         {},
-        {"contract": {"x": 1}},
+        {"rules": {"x": 1}},
         {"on_down": "continue"},
         {"tick": 1},
         {"tick": 1, "on_state_loss": "rejoin"},
@@ -79,7 +79,7 @@ def test_each_launch_of_a_run_has_its_own_voice():
     ],
 )
 def test_only_a_users_function_gets_larger_messages_and_typed_arrays(rules, mib, typed):
-    wire = wire_format_of(replace(CONFIG, contract=rules | {"max_message_mib": 2}))
+    wire = wire_format_of(replace(CONFIG, rules=rules | {"max_message_mib": 2}))
     assert (wire.size_limit, wire.typed_arrays) == (mib * 2**20, typed)
 
 
@@ -100,7 +100,7 @@ def test_a_long_estimate_that_is_recorded_needs_an_expected_answer(expects, reco
         "rules": {},
         "reports_estimate": expects,
     }
-    config = replace(CONFIG, utility={"value": 1}, contract=rules, record_every=record_every)
+    config = replace(CONFIG, private={"value": 1}, rules=rules, record_every=record_every)
     assert to_user_config(config)._sends_long_estimates == sends
 
 

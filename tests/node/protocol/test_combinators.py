@@ -33,16 +33,16 @@ def test_together_resumes_and_survives_only_if_both_protocols_do():
 
 
 def test_together_validates_each_part_and_lets_a_direct_one_be_empty():
-    say = next(combine([Say(accepts=REAL, accepts_told=REAL)], [Say(accepts=TEXT)]))
+    say = next(combine([Say(accepts=REAL, accepts_direct=REAL)], [Say(accepts=TEXT)]))
     assert say.accepts((1.0, "s"), "a")
     assert not [body for body in [(None, "s"), (1.0, 1.0), (1.0, "s", 1), None] if say.accepts(body, "a")]
-    assert [say.accepts_told((part, 7), "a") for part in (1.0, None, "s")] == [True, True, False]
+    assert [say.accepts_direct((part, 7), "a") for part in (1.0, None, "s")] == [True, True, False]
 
 
 def test_the_main_protocol_gets_its_own_parts_and_the_first_decision_stays():
     heard = Heard({"a": (1, 2)}, {"a": (3, 4), "b": (None, 5)})
     result = result_after(combine([Say()], [Say(report="stop"), Say()]), heard)
-    assert result == [Heard({"a": 1}, {"a": 3}, verdict="stop")]
+    assert result == [Heard({"a": 1}, {"a": 3}, decision="stop")]
 
 
 WRAPPERS = {
@@ -125,7 +125,7 @@ def test_in_rounds_waits_for_each_one_way_listener_until_it_acknowledges_or_is_g
     )
     assert [say.body[0] for say in says] == [0, 0, 1, 1, 2]
     assert feed(start(says[-1].snapshot), Heard({}, {"x": 2}))[-1].body[0] == 3
-    assert [says[0].accepts_told(round_, "x") for round_ in (0, -1, 0.0)] == [True, False, False]
+    assert [says[0].accepts_direct(round_, "x") for round_ in (0, -1, 0.0)] == [True, False, False]
 
 
 def test_in_rounds_needs_no_validator_or_snapshot_but_refuses_direct_messages():
@@ -156,7 +156,7 @@ def test_asynchronous_work_gets_only_valid_messages_and_the_round_of_the_decisio
     bodies = {"a": 1.0, "b": "text", "c": None, "still in set-up": None}
     heard = Heard({j: (body, (0, None, None)) for j, body in bodies.items()}, dict.fromkeys("abc", (7, None)))
     last, stopped, ticks = result_after(start_asynchronous_run(accepts), *[heard] * 5)
-    assert last == Heard({j: bodies[j] for j in senders}, dict.fromkeys(senders, 7), verdict=4)
+    assert last == Heard({j: bodies[j] for j in senders}, dict.fromkeys(senders, 7), decision=4)
     assert (stopped, ticks) == (4, 3)
 
     say = feed(start_asynchronous_run(accepts), heard, heard)[-1]

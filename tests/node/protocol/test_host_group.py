@@ -16,14 +16,14 @@ MEMBERS = {
 }
 SAYS = {
     "a": Say(1.0, to={"b": 2.0, "x": 3.0}),
-    "b": Say(4.0, accepts=REAL, accepts_told=REAL),
+    "b": Say(4.0, accepts=REAL, accepts_direct=REAL),
     "c": Say(),
 }
 
 
 def send_once(configs):
     return step_protocols_in_turn(
-        {i: script(SAYS[i]) for i in configs}, {i: configs[i].hears for i in configs}
+        {i: script(SAYS[i]) for i in configs}, {i: configs[i].in_neighbours for i in configs}
     )
 
 
@@ -73,7 +73,7 @@ def test_each_flaw_of_a_bundle_gets_it_rejected():
 
 
 def test_a_direct_message_must_come_from_its_host_and_suit_a_listener():
-    accepts = next(start_host()).accepts_told
+    accepts = next(start_host()).accepts_direct
     assert accepts((("x", "a", "text"), ("x", "b", 1.0)), "east")
     flawed = [None, (("x", "b", "text"),), (("x", "c", 1.0),), (("y", "c", 1.0),), (("x", "a"),)]
     assert not [messages for messages in flawed if accepts(messages, "east")]
@@ -83,8 +83,10 @@ def test_without_a_host_each_component_runs_by_itself_in_the_new_epoch():
     groups = []
 
     def make(configs):
-        groups.append({i: (config.hears, config.absent, config.epoch) for i, config in configs.items()})
+        groups.append(
+            {i: (config.in_neighbours, config.absent, config.epoch) for i, config in configs.items()}
+        )
         return send_once(configs)
 
-    next(start_host(make, hears=("east",), epoch=3))
+    next(start_host(make, in_neighbours=("east",), epoch=3))
     assert groups == [{"a": (("b", "x"), (), 3), "b": (("a", "x"), (), 3)}, {"c": ((), ("y",), 3)}]

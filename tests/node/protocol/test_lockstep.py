@@ -54,7 +54,7 @@ def test_validators_see_a_message_as_it_would_arrive():
     ("validators", "cause"),
     [
         ({"accepts": REAL}, "accepts rejected.*'all' from b"),
-        ({"accepts_told": REAL}, "accepts_told rejected.*'you' from b"),
+        ({"accepts_direct": REAL}, "accepts_direct rejected.*'you' from b"),
         ({"accepts": lambda body, src: 1 / 0}, "ZeroDivisionError"),
     ],
 )

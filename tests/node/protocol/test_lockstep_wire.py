@@ -80,7 +80,7 @@ def test_lockstep_applies_the_size_limit_to_each_direct_message_alone():
     assert heard["b"][0].direct == {HUB: half}
 
 
-@pytest.mark.parametrize("validator", ["accepts", "accepts_told"])
+@pytest.mark.parametrize("validator", ["accepts", "accepts_direct"])
 def test_the_validator_of_a_single_agent_is_applied(validator):
     with pytest.raises(AgentError, match=f"{validator} rejected"):
         send_from_hub(Say("all", to={"a": "you"}), **{validator: REAL})
@@ -102,7 +102,7 @@ def test_negative_costs_are_refused():
 
 @pytest.mark.parametrize(("tick", "round_", "receiver"), [(None, 2, "speaker"), (0.1, 3, "stranger")])
 def test_the_first_message_to_a_running_agent_that_cannot_receive_it_is_reported(tick, round_, receiver):
-    log = SendLog(replace(CONFIGS["a"], hears=("speaker",), absent=("failed",), tick=tick))
+    log = SendLog(replace(CONFIGS["a"], in_neighbours=("speaker",), absent=("failed",), tick=tick))
     for k, j in enumerate([HUB, "failed", "speaker", "stranger", "another"]):
         log.look_for_stray_message(k, Say(to={j: 1}))
     notice = find_first_stray_message([(9, "a later one"), None, log.stray_message])
@@ -112,7 +112,7 @@ def test_the_first_message_to_a_running_agent_that_cannot_receive_it_is_reported
 
 def test_a_stray_message_lists_the_listeners_or_marks_that_there_are_more():
     for count in range(1, 12):
-        log = SendLog(replace(CONFIGS["a"], heard_by=tuple(f"n{k}" for k in range(count))))
+        log = SendLog(replace(CONFIGS["a"], out_neighbours=tuple(f"n{k}" for k in range(count))))
         log.look_for_stray_message(0, Say(to={"z": 1}))
         _, notice = log.stray_message
         assert (f"n{count - 1}" in notice) != ("..." in notice)

@@ -67,7 +67,7 @@ class PlayedRun:
         loaded = self.loaded
         reports = json.loads(json.dumps(self.reports))
         record = Record() if record is None else record
-        return RecordedRun(Path("run"), "run", "lockstep", loaded, loaded, loaded.contract(), reports, record)
+        return RecordedRun(Path("run"), "run", "lockstep", loaded, loaded, loaded.rules, reports, record)
 
     def verify(self, record=None):
         """Return the checks of ``vicinal check`` that need no files, by name."""
@@ -159,8 +159,10 @@ def play_apart(scenario, overrides=()):
     for agent, config in loaded.parts("run").items():
         if agent in graph:
             present = tuple(sorted(graph[agent]))
-            absent = tuple(j for j in config.hears if j not in present)
-            configs[agent] = replace(config, hears=present, heard_by=present, absent=absent, record_every=0)
+            absent = tuple(j for j in config.in_neighbours if j not in present)
+            configs[agent] = replace(
+                config, in_neighbours=present, out_neighbours=present, absent=absent, record_every=0
+            )
     reports = {}
     for members in nx.connected_components(graph):
         reports |= run_scenario_in_lockstep({agent: configs[agent] for agent in sorted(members)})[0]

@@ -26,7 +26,7 @@ def simulate_with_error(instance, field):
     wrong = np.add(getattr(results[agent], field), 0.3 * max(sizes[agent], 1.0)).tolist()
     results[agent] = replace(results[agent], **{field: tuple(wrong) if isinstance(wrong, list) else wrong})
     # The record would only show whether the agents have stopped too early.
-    return list(instance.guarantee_check(instance.parts, results, [{}] * instance.reference_run().rounds))
+    return list(instance.guarantee_check(instance.configs, results, [{}] * instance.reference_run().rounds))
 
 
 @pytest.mark.extended(but=["summary", "unicast", "clarke"])

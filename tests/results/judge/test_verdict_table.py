@@ -91,7 +91,7 @@ def wait_for_results(combine):
 def check_edges(seconds):
     network = Network(parts_of(PATH), greet)
     network.advance(seconds)
-    network.trace.assert_only_along(network.parts)
+    network.trace.assert_only_along(network.configs)
 
 
 def run_in_processes(rules):

@@ -19,13 +19,13 @@ RING = [(f"a{k}", f"a{(k + 1) % 6}") for k in range(6)]
 PRIVATE = {f"a{k}": {"x": float(k)} for k in range(6)}
 
 
-def average(part: Any, resume: Any = None) -> Any:
+def average(config: Any, resume: Any = None) -> Any:
     """Return an agent's protocol for averaging by ratio consensus.
 
     It runs on its own, and not in a sequence of protocols, so that crash recovery can use its state
     snapshots.
     """
-    return ratio(part.utility["x"], part.hears, max_rounds=200, resume=resume)
+    return ratio(config.private["x"], config.in_neighbours, max_rounds=200, resume=resume)
 
 
 def rows(directory: Path, epoch: int) -> dict[tuple[str, int, str], float]:
@@ -39,10 +39,12 @@ def play(directory: Path, every: int, seed: int = 0, faults: Any = None, **how: 
     increases when the agents restart the computation.
     """
     directory.mkdir()
-    parts = {i: replace(part, record_every=every) for i, part in parts_of(RING, private=PRIVATE).items()}
+    configs = {
+        i: replace(config, record_every=every) for i, config in parts_of(RING, private=PRIVATE).items()
+    }
     table = None if faults is None else FaultsSection.model_validate(faults)
     reports, _ = run_virtual(
-        parts, seed, RunObservers(record_in=directory), faults=table, protocol=average, **how
+        configs, seed, RunObservers(record_in=directory), faults=table, protocol=average, **how
     )
     (epoch,) = {report["epoch"] for report in reports.values()}
     return int(epoch)

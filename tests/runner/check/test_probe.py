@@ -27,8 +27,8 @@ def ring():
 
 def users(loaded):
     return {
-        i: permission_probe.ProbedUser(permission_probe.create_agent_grant(RUN, part), (i,))
-        for i, part in loaded.parts(RUN).items()
+        i: permission_probe.ProbedUser(permission_probe.create_agent_grant(RUN, config), (i,))
+        for i, config in loaded.parts(RUN).items()
     }
 
 
@@ -77,13 +77,13 @@ async def test_probe_reports_every_forbidden_access_that_a_broker_allows(ring, l
 
 
 def told(loaded, grants, agents):
-    parts = loaded.parts(RUN)
+    configs = loaded.parts(RUN)
     credentials = {
         i: {"user": grants[i].user, "password": grants[i].password, "client_id": i} for i in agents
     }
     return [
         build_start_message(
-            [parts[i]],
+            [configs[i]],
             Address("broker", 8883).place(),
             client="builtin",
             protocol="vicinal.interface.registry:protocol_of",

@@ -29,7 +29,7 @@ def case(request):
     name, overrides = CASES[request.param]
     loaded = load_scenario(name, list(overrides))
     rebuilt = rebuild_contracts(loaded.game())
-    optimum = build_welfare_problem(loaded.contract(), loaded.utilities).optimum()
+    optimum = build_welfare_problem(loaded.rules, loaded.private).optimum()
     return rebuilt, rebuilt.nash(optimum), optimum
 
 
@@ -66,7 +66,7 @@ def test_search_gain_is_at_least_the_best_response_and_zero_at_the_nash_message(
     rebuilt, nash, _ = case
     agent = sorted(nash)[0]
     contract, view = rebuilt.contracts[agent], rebuilt.view(agent, nash)
-    near = [nash[j] for j in rebuilt.hears[agent]]
+    near = [nash[j] for j in rebuilt.in_neighbours[agent]]
     found = find_best_deviation(contract, view, nash[agent], near, [0], search=True)
     has = DeviationSearch(contract, view, [0]).payoff(nash[agent])
     assert -1e-12 <= (found.payoff - has) / found.scale <= 1e-9

@@ -13,31 +13,31 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
 
 
-def raises(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
+def raises(config: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Raise in round 8 at agent a03. The other agents never stop."""
     round_ = 0
     while True:
         yield Say(0.0, kind="doomed")
-        if part.agent == "a03" and round_ == 7:
+        if config.agent == "a03" and round_ == 7:
             raise ArithmeticError("the till does not balance")
         round_ += 1
 
 
-def raises_at_once(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
+def raises_at_once(config: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Raise at every agent before the first message."""
-    raise LookupError(f"{part.agent} lost its notes")
+    raise LookupError(f"{config.agent} lost its notes")
     yield Say()
 
 
-def little_room(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
+def little_room(config: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Run the normal protocol, but simulate a full disk for agents a01 and a04 by limiting their file size to
-    ``part.contract["room"]`` bytes.
+    ``config.rules["room"]`` bytes.
     """
     from vicinal.interface.registry import protocol_of
 
-    if part.agent in ("a01", "a04"):
+    if config.agent in ("a01", "a04"):
         import resource
 
-        room = part.contract["room"]
+        room = config.rules["room"]
         resource.setrlimit(resource.RLIMIT_FSIZE, (room, room))
-    return protocol_of(part, resume)
+    return protocol_of(config, resume)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 GATE = "VICINAL_TESTS_GATE"
 
 
-def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
+def held(config: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Run the agent's normal protocol, but pause it at a round that the test chooses.
 
     The test writes the round number to a file, whose path is in the environment variable named by ``GATE``.
@@ -30,7 +30,7 @@ def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     # report those rejections.
     rejections.MIN_REJECTION_SECONDS = math.inf
     gate = Path(os.environ[GATE])
-    play = protocol_of(part, resume)
+    play = protocol_of(config, resume)
     say, round_ = next(play), 0
     while True:
         heard = yield replace(say, accepts=_before_the_last(gate, round_, say.accepts))

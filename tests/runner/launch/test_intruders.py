@@ -149,15 +149,15 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
     order of messages.
     """
     loaded = load_scenario("star-9")
-    parts = loaded.parts("twins")
+    configs = loaded.parts("twins")
     reports, _ = run_virtual(loaded.parts("alone"), seed=1)
     network = VirtualNetwork(seed)
     agents, gone = {}, {}
 
-    def join(name, part):
+    def join(name, config):
         client = network.connect(name, lambda *_: None)
-        agent = agents[name] = AgentDriver(part, allocate, client.publish, network.clock, nonce=name)
-        switchboard = Dispatcher(part.run, [agent])
+        agent = agents[name] = AgentDriver(config, allocate, client.publish, network.clock, nonce=name)
+        switchboard = Dispatcher(config.run, [agent])
 
         def deliver(topic, payload):
             try:
@@ -170,9 +170,9 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
         client.subscribe(switchboard.subscribed_topics())
         network.call_later(0.01, agent.announce_ready)
 
-    for name, part in parts.items():
-        join(name, part)
-    join("twin", parts["a03"])
+    for name, config in configs.items():
+        join(name, config)
+    join("twin", configs["a03"])
 
     def beat():
         for name, agent in agents.items():
@@ -199,9 +199,9 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
 def hostile(run, src, round_, body):
     """Return malformed messages, keyed by the rejection counter they increment. ``body`` must be valid."""
 
-    def message(run=run, src=src, round_=round_, kind="play+counters", body=body, told=None):
+    def message(run=run, src=src, round_=round_, kind="play+counters", body=body, direct=None):
         # Bypass `encode`, which refuses to build invalid messages.
-        return codec.pack((run, src, 0, 0, 0, round_, kind, body, told))
+        return codec.pack((run, src, 0, 0, 0, round_, kind, body, direct))
 
     message_, side = body
     return {
@@ -215,7 +215,7 @@ def hostile(run, src, round_, body):
         "not-finite": [
             message(body=(np.full_like(message_, np.nan), side)),
             message(body=(message_, (float("inf"), 0))),
-            message(told=float("nan")),
+            message(direct=float("nan")),
         ],
         "foreign-run": [message(run="another-run")],
         "forged-sender": [message(src="a07" if src != "a07" else "a06"), message(src="nobody")],

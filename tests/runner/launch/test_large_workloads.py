@@ -46,9 +46,9 @@ def test_typed_arrays_give_the_same_bits_in_every_mode():
 
 
 def test_typed_arrays_survive_a_snapshot_in_the_test_network():
-    parts = parts_of(PAIR, rules={"size": 3}, typed_arrays=True)
-    assert AgentConfig.from_dict(parts["0"].as_dict())._wire_format.typed_arrays
-    network = Network(parts, workloads.average_and_crash, snapshot_every=1)
+    configs = parts_of(PAIR, rules={"size": 3}, typed_arrays=True)
+    assert AgentConfig.from_dict(configs["0"].as_dict())._wire_format.typed_arrays
+    network = Network(configs, workloads.average_and_crash, snapshot_every=1)
     network.run_until(lambda: network.agents["0"].round >= 2)
     network.kill("0")
     network.run()
@@ -158,7 +158,7 @@ def test_only_known_libraries_at_the_top_of_the_user_s_modules_are_preloaded(tmp
     monkeypatch.syspath_prepend(tmp_path)
     __import__("preload_agent")
     try:
-        rules = load_scenario("star-9").contract() | {"function": "preload_agent:f"}
+        rules = load_scenario("star-9").rules | {"function": "preload_agent:f"}
         modules = list_modules_to_preload(rules, free=False)
     finally:
         del sys.modules["preload_agent"], sys.modules["preload_helper"]

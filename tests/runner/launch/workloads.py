@@ -27,7 +27,7 @@ def mix(config):
         counts = {j: np.arange(3, dtype=np.int16) for j in config.out_neighbours}
         heard = yield Say((weights.T, weights.sum()), to=counts, kind="mix")
         for j, (theirs, total) in heard.messages.items():
-            seen += [describe(theirs), describe(total), describe(heard.told[j]), float(theirs.sum())]
+            seen += [describe(theirs), describe(total), describe(heard.direct[j]), float(theirs.sum())]
             weights = (weights + theirs.T) / 2
     return seen
 

@@ -22,11 +22,11 @@ COUNTED = ("result", "rounds", "sent", "received", "epoch", "rejected")
 @pytest.mark.extended(but=["directed-8"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_every_agent_reports_what_it_reports_over_the_virtual_network_bit_for_bit(name, tmp_path):
-    parts = load_scenario(name, ["record.every=3"]).parts("run")
+    configs = load_scenario(name, ["record.every=3"]).parts("run")
     for how in ("calm", "stepped"):
         (tmp_path / how).mkdir()
-    over_network, _ = run_virtual(parts, 0, RunObservers(record_in=tmp_path / "calm"))
-    stepped, _ = run_scenario_in_lockstep(parts, RunObservers(record_in=tmp_path / "stepped"))
+    over_network, _ = run_virtual(configs, 0, RunObservers(record_in=tmp_path / "calm"))
+    stepped, _ = run_scenario_in_lockstep(configs, RunObservers(record_in=tmp_path / "stepped"))
     for agent, report in stepped.items():
         other = over_network[agent]
         # Skip the counts of rejected messages, because duplicates occur only on the simulated network.
@@ -81,18 +81,18 @@ def test_lockstep_refuses_process_and_broker_options(here, asked, tmp_path):
 
 
 def test_what_a_protocol_raises_ends_the_run_and_names_agent_and_round():
-    parts = load_scenario("summary-tree-31").parts("run")
+    configs = load_scenario("summary-tree-31").parts("run")
 
-    def protocol(part, resume):
+    def protocol(config, resume):
         from vicinal.node.protocol import Say
 
         yield Say(1, kind="one")
-        if part.agent == "a07":
+        if config.agent == "a07":
             raise ZeroDivisionError("a number of mine")
         yield Say(2, kind="two")
 
     with pytest.raises(RunFailed, match="agent a07, round 1 \\(one\\): ZeroDivisionError: a number of mine"):
-        run_scenario_in_lockstep(parts, protocol=protocol)
+        run_scenario_in_lockstep(configs, protocol=protocol)
 
 
 def test_lockstep_reports_all_agents_to_observers_and_honours_a_stop():
@@ -111,8 +111,8 @@ def test_at_most_a_thousand_agents_are_recorded_spread_over_the_ids(tmp_path):
     loaded = load_scenario("summary-tree-31", ["record.agents=10"])
     assert len(loaded.recorded) == 10
     assert {"a00", "a15"} <= loaded.recorded
-    parts = loaded.parts("run")
-    assert {i for i, part in parts.items() if part.record_every} == loaded.recorded
+    configs = loaded.parts("run")
+    assert {i for i, config in configs.items() if config.record_every} == loaded.recorded
     result = run(
         "summary-tree-31", overrides=["record.agents=10"], out=tmp_path / "run", virtual=True, plot=False
     )

@@ -11,14 +11,14 @@ class Oldest:
     name: str
 
 
-def oldest(part, resume=None):
+def oldest(config, resume=None):
     """Flood the largest (age, name). The result is exact after as many rounds as the graph's diameter."""
     from vicinal.node.protocol import Say
 
-    best, k = resume if resume is not None else ((part.utility["age"], part.agent), 0)
-    while k < part.contract["rounds"]:
+    best, k = resume if resume is not None else ((config.private["age"], config.agent), 0)
+    while k < config.rules["rounds"]:
         heard = yield Say(best, kind="oldest", accepts=is_pair, snapshot=(best, k))
-        best, k = max([best, *heard.said.values()]), k + 1
+        best, k = max([best, *heard.messages.values()]), k + 1
     return Oldest(*best)
 
 

@@ -31,7 +31,7 @@ def test_result_survives_random_faults(virtual_network, seed):
     net.kill("cyd", down=0.5)
     net.run()
     net.assert_equals_lockstep()
-    net.trace.assert_only_along(net.parts)
+    net.trace.assert_only_along(net.configs)
     net.trace.assert_kinds("oldest")
 
 
@@ -68,7 +68,7 @@ def test_assertions_on_traces_can_fail(virtual_network):
     net = virtual_network(RING, oldest, **RULES)
     net.run()
     with pytest.raises(AssertionError, match="crossed a non-edge"):
-        net.trace.assert_only_along(dict.fromkeys(net.parts, net.parts["ann"]))
+        net.trace.assert_only_along(dict.fromkeys(net.configs, net.configs["ann"]))
     with pytest.raises(AssertionError, match=r"in the order \['oldest'\]"):
         net.trace.assert_kinds("youngest")
     net.agents["bob"].protocol_instance.result = None
@@ -136,7 +136,7 @@ def test_the_fixture_is_there_without_any_configuration(tmp_path):
     assert run.returncode == 0, run.stdout
 
 
-def mean(part, resume=None):
+def mean(config, resume=None):
     """Average the agents' ages asynchronously, with a round-based stopping rule."""
     from vicinal.node.consensus.ratio import ratio
     from vicinal.node.consensus.windows import windows
@@ -144,8 +144,8 @@ def mean(part, resume=None):
     from vicinal.node.protocol.in_rounds import in_rounds
 
     return together(
-        lambda r: ratio(float(part.utility["age"]), part.hears, resume=r),
-        lambda r: in_rounds(lambda q: windows(2, 1e-6, q), part.hears, resume=r),
+        lambda r: ratio(float(config.private["age"]), config.in_neighbours, resume=r),
+        lambda r: in_rounds(lambda q: windows(2, 1e-6, q), config.in_neighbours, resume=r),
         resume,
     )
 

@@ -21,7 +21,7 @@ PATH = [("a", "b"), ("b", "c")]
 CASES = [
     ({"body": ["x"]}, r"agent b, round 2 \(bid\): accepts rejected the message \('x',\) from a"),
     ({"body": 7}, r"agent b, round 2 \(bid\): accepts raised TypeError: .* the message 7 from a"),
-    ({"to": {"b": 7}}, r"agent b, round 2 \(bid\): accepts_told rejected the message 7 from a"),
+    ({"to": {"b": 7}}, r"agent b, round 2 \(bid\): accepts_direct rejected the message 7 from a"),
 ]
 
 
@@ -35,7 +35,7 @@ def bid(config, resume=None):
     """
     for k in range(4):
         message = {"body": (1.0,), **(config.private if k == 2 else {})}
-        yield Say(**message, kind="bid", accepts=is_bid, accepts_told=shapes.REAL)
+        yield Say(**message, kind="bid", accepts=is_bid, accepts_direct=shapes.REAL)
     return "done"
 
 

@@ -83,7 +83,7 @@ class ScriptedWorld(SimulatedWorld):
         self.run(time + 1.0, lambda: reached)
 
     def status_topic(self, agent):
-        return topics.status(self.parts[agent].run, agent)
+        return topics.status(self.configs[agent].run, agent)
 
     def send_alarm(self, time):
         """Publish a status of b that sets a timer of its receivers."""

@@ -115,7 +115,7 @@ MISTAKES = {
     "not encodable": r"^agent b, round 1: TypeError: got a value of type object",
     "other kind": r"b sent (kind )?'other'|^agent b, round 1: neighbour . sent kind ''",
     "refuses": r"agent b, round 1: accepts rejected the message 1.0 from [ac]",
-    "refuses direct": r"agent b, round 1: accepts_told rejected the message 2.0 from [ac]",
+    "refuses direct": r"agent b, round 1: accepts_direct rejected the message 2.0 from [ac]",
     "validator raises": r"^agent b, round 1: accepts raised TypeError: .* on the message 1.0 from [ac]$",
 }
 

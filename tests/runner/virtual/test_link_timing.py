@@ -99,7 +99,7 @@ def test_an_extra_client_can_listen_and_send_on_limited_links():
     network = Network(parts_of(PAIR), list_senders, faults={"bandwidth": 100})
     heard = []
     observer = network.client("observer", lambda topic, payload: heard.append((network.now, topic, payload)))
-    observer.subscribe([topics.say(network.parts["a"].run, "a")])
+    observer.subscribe([topics.say(network.configs["a"].run, "a")])
     network.advance(2.0)
     time, topic, payload = heard[0]
     observer.publish(topic, payload)

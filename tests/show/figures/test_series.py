@@ -146,7 +146,7 @@ def test_partitioned_consensus_compares_each_agent_with_its_component(runs: dict
     (each,) = series_by_key(run, "estimates")
     targets = dict(zip(each.names, each.targets, strict=True))
     for part in (first, second):
-        values = [run.loaded.utilities[agent]["value"][0] for agent in part]
+        values = [run.loaded.private[agent]["value"][0] for agent in part]
         for agent in part:
             assert targets[agent] == pytest.approx(sum(values) / len(values), rel=1e-15)
     assert each.target == "the mean of its component"

@@ -56,7 +56,9 @@ def utility(x):
 
 def greet(config):
     for _ in range(4):
-        heard = yield vicinal.Say(config.agent, record={"parent": min(config.hears), "x": config.private})
+        heard = yield vicinal.Say(
+            config.agent, record={"parent": min(config.in_neighbours), "x": config.private}
+        )
     return sorted(heard.broadcasts)
 
 

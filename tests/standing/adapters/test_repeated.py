@@ -95,14 +95,16 @@ def split(loaded):
         case "contribution":
             inputs = {i: {"type": cost} for i, cost in section.pop("types").items()}
         case "typed-game":
-            inputs = {i: {"type": own.pop("type")} for i, own in section["players"].items()}
+            inputs = {i: {"type": private.pop("type")} for i, private in section["players"].items()}
         case "network":
             inputs = section.pop("valuations")["agents"]
         case "two-sided-market" | "two-sided-network":
-            for i, own in section["players"].items():
-                inputs[i] = {key: own.pop(key) for key in ("valuation", "cost", "capacity") if key in own}
+            for i, private in section["players"].items():
+                inputs[i] = {
+                    key: private.pop(key) for key in ("valuation", "cost", "capacity") if key in private
+                }
         case "levelling:Pool":
-            inputs = {i: {"value": own["claim"]} for i, own in loaded.private.items()}
+            inputs = {i: {"value": private["claim"]} for i, private in loaded.private.items()}
         case "convoy:Road":
             inputs = loaded.private
     return {**data, "decisions": {"interval": 3600 * section.get("hours", 1)}}, inputs

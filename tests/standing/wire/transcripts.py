@@ -160,7 +160,7 @@ def record_rounds(network, inputs, *, exact, pooled):
             message = codec.decode(payload)
             waves = sum(layout.startswith("wave") for layout in layouts)
             if not exact and (message.kind != "wave" or waves < WAVE_LAYOUTS):
-                layouts.add(f"{message.kind} {describe(message.body)} {describe(message.told)}")
+                layouts.add(f"{message.kind} {describe(message.body)} {describe(message.direct)}")
             if pooled and message.src == "b":
                 if exact or in_roll_call:
                     lines.append(f"{topic} {payload.hex()}")

@@ -106,7 +106,7 @@ class FormulaGame(InputTrials):
         return None if entry == self.entry_of(agent) else self.load_with_entries({agent: entry})
 
     def _run(self, loaded):
-        reports = [own["value"] for own in loaded.private.values()]
+        reports = [private["value"] for private in loaded.private.values()]
         self.profiles.append(reports)
         utilities = self._utilities(*reports)
         if utilities is None:

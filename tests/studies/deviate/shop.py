@@ -29,8 +29,8 @@ class Customers(Environment):
     def build(self, spec, graph, folder):
         return {i: {"worth": VALUES[i]} for i in graph}
 
-    def value(self, own, amounts):
-        return own["worth"] * sum(amounts)
+    def value(self, private, amounts):
+        return private["worth"] * sum(amounts)
 
 
 class ListedCustomers(Customers):

@@ -91,7 +91,7 @@ def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
 def test_shifted_quadratic_loss_at_fixed_prices_matches_the_closed_form(shift):
     # The agent values x units of the good at theta x^2 + sigma x, but pretends that sigma is larger by
     # `shift`. At a fixed price it therefore buys shift / (2 |theta|) units too many.
-    (theta,) = stage("private").loaded.utilities["a02"]["theta"]
+    (theta,) = stage("private").loaded.private["a02"]["theta"]
     _, of = run_honest_case("private")
     lost = paid(of, build({"name": "shift", "size": shift, "seed": 0})) - paid(of, Strategy(0.0))
     assert lost == pytest.approx(-(shift**2) / (4.0 * abs(theta)), rel=1e-9)
@@ -105,9 +105,9 @@ def test_learners_converge_to_the_market_of_the_claimed_utilities(place, strateg
     (point,) = [p for p in tried(place, strategy, size).points if p.size == size]
     assert point.learning.rest
     scale, shift = (1.0, size) if strategy == "shift" else (size, 0.0)
-    true = {i: Quadratic(np.array(u["theta"]), np.array(u["sigma"])) for i, u in loaded.utilities.items()}
+    true = {i: Quadratic(np.array(u["theta"]), np.array(u["sigma"])) for i, u in loaded.private.items()}
     claimed = {**true, agent: Quadratic(scale * true[agent].theta, scale * true[agent].sigma + shift)}
-    capacity = loaded.contract()["capacities"]
+    capacity = loaded.rules["capacities"]
     market = PrivateGoodsProblem(capacity, claimed).optimum()
     for i, utility in true.items():
         x = market.allocation[i]

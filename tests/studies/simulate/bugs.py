@@ -211,6 +211,6 @@ class NeverReadmits(AgentDriver):
         def readmit_neighbour(self, src, epoch):
             pass
 
-    def __init__(self, part, *args, ask, **how):
-        super().__init__(part, *args, ask=ask, **how)
-        self.membership = self.MembershipHandler(self, part.digest(), ask)
+    def __init__(self, config, *args, ask, **how):
+        super().__init__(config, *args, ask=ask, **how)
+        self.membership = self.MembershipHandler(self, config.digest(), ask)

@@ -21,7 +21,7 @@ def cases_of(seeds, agents, free=None):
     played = SimulationInstance.reference_run
 
     def reference(instance):
-        if len(instance.parts) > agents or free not in (None, instance.is_asynchronous):
+        if len(instance.configs) > agents or free not in (None, instance.is_asynchronous):
             raise _Unwanted
         return played(instance)
 

@@ -29,9 +29,9 @@ def count_members(config, snapshot=None):
     return {"agents": len(known), "diameter": len(known) - 1, "absent": list(config.absent)}
 
 
-def make_case(parts=None, protocol=count_rounds, workload=None, **changes):
+def make_case(configs=None, protocol=count_rounds, workload=None, **changes):
     """Return a case without faults, by default on the path a - b - c. ``workload`` is a dict of fields."""
     workload = Workload(None, **{"promises": lambda *run: []} | (workload or {}))
-    instance = SimulationInstance("path/count/0", parts or parts_of(PATH), workload, protocol)
+    instance = SimulationInstance("path/count/0", configs or parts_of(PATH), workload, protocol)
     case = SimulationCase(0, instance, FaultsSection(), [], [], "memory", 64, exits=False, prompt=False)
     return replace(case, **changes)

@@ -66,7 +66,7 @@ def test_buggy_driver_fails_on_some_seed_and_the_correct_one_does_not(driver, fi
 )
 def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every):
     case = next(small_cases(first))
-    names = sorted(case.instance.parts)
+    names = sorted(case.instance.configs)
     # Set up the faults that expose each faulty agent class. ``ForgetsPrevious`` needs repeated crashes, each
     # right after a snapshot. ``LeavesEarly`` fails only if agents exit when they finish, as they then cannot
     # retransmit a lost goodbye message.
@@ -104,7 +104,7 @@ def hasty(diameter, resume=None):
     stop, round_ = resume if resume is not None else (NEVER, 0)
     while True:
         heard = yield Say(stop, kind="hasty", report=stop if round_ > stop else None, snapshot=(stop, round_))
-        stop = min([stop, *heard.said.values()])
+        stop = min([stop, *heard.messages.values()])
         if heard.report:
             stop = min(stop, round_ + 2 * diameter)
         round_ += 1

@@ -103,8 +103,8 @@ def test_a_users_protocol_gets_decoded_messages_in_the_reference_run_too():
         heard = yield Say([1, 2])
         return list(heard.messages.values())
 
-    parts = {i: replace(config, _is_user_protocol=True) for i, config in parts_of(PATH).items()}
-    assert simulate_case(make_case(parts, protocol)).violations == []
+    configs = {i: replace(config, _is_user_protocol=True) for i, config in parts_of(PATH).items()}
+    assert simulate_case(make_case(configs, protocol)).violations == []
 
 
 def list_violations(case, at_finish):

@@ -30,9 +30,9 @@ def pause(at, lasts):
     return PauseEvent(kind="pause", at=at, agents=("b",), lasts=lasts)
 
 
-def make_timed_case(parts=None, **changes):
+def make_timed_case(configs=None, **changes):
     """Return a case whose run without faults is said to take 100 rounds or 2 seconds."""
-    case = make_case(parts, **changes)
+    case = make_case(configs, **changes)
     return replace(case, instance=replace(case.instance, _reference=ReferenceRun({}, 100, {}, [], 2, 2.0)))
 
 
@@ -42,14 +42,14 @@ def make_timed_case(parts=None, **changes):
 @pytest.fixture(scope="module")
 def drawn():
     """The cases of 300 seeds. To save time, their instances are paths that have only the drawn name."""
-    parts = {
+    configs = {
         (agents, free): parts_of(nx.path_graph(agents), synchrony="free" if free else "rounds")
         for agents in (4, 14)
         for free in (False, True)
     }
 
     def build_instance(topology, mechanism, number, free):
-        instance = make_timed_case(parts[4 if "small" in topology else 14, free]).instance
+        instance = make_timed_case(configs[4 if "small" in topology else 14, free]).instance
         return replace(instance, name=f"{topology}/{mechanism}/{number}")
 
     with pytest.MonkeyPatch.context() as patch:
@@ -109,7 +109,7 @@ def test_rare_combinations_are_drawn(drawn):
     assert any(case.store == "disk" for case in drawn)
     exiting = [case for case in drawn if case.exits]
     assert any(case.instance.is_asynchronous for case in exiting)
-    assert any(case.store == "torn" and len(case.instance.parts) > 10 for case in exiting)
+    assert any(case.store == "torn" and len(case.instance.configs) > 10 for case in exiting)
     mechanisms = {case.instance.name.split("/")[1] for case in drawn if case.members}
     assert any(plugins.load_mechanism(name).leaving == {"leave"} for name in mechanisms)
 
@@ -139,7 +139,7 @@ def test_up_to_half_of_the_agents_leave_die_or_join(drawn):
             if event.kind in ("leave", "join") or (event.kind == "crash" and event.downtime == math.inf):
                 by_agent.setdefault(event.agents, []).append(event.kind)
         careers.update(map(tuple, by_agent.values()))
-        counts[len(case.instance.parts)].add(len(by_agent))
+        counts[len(case.instance.configs)].add(len(by_agent))
     assert careers == {("leave",), ("crash",), ("join",), ("join", "leave")}
     assert counts[4] == {1, 2}
     assert 2 < max(counts[14]) <= 7
@@ -216,7 +216,7 @@ def test_the_deadline_allows_for_suspicions_slow_agents_and_a_slow_machine():
 @pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
 def test_random_link_problems_have_the_rules_of_a_plain_run(mechanism):
     plain = load_scenario("network-microgrid-7").rules
-    configs = [next(iter(build_instance("small", mechanism, k).parts.values())) for k in range(6)]
+    configs = [next(iter(build_instance("small", mechanism, k).configs.values())) for k in range(6)]
     price_takers = [config for config in configs if config.rules["dynamics"]["rule"] != "strategic"]
     assert price_takers
     for config in price_takers:

@@ -146,8 +146,8 @@ def test_each_delivery_change_and_fault_enters_the_trace_and_its_hash():
 
 def async_checker(stopping=None, store="memory", **workload):
     inputs = {"a": {"value": [3.0]}, "b": {"value": [1.0]}, "c": {"value": [5.0]}}
-    parts = parts_of(PATH, rules={"stopping": stopping or {}}, private=inputs)
-    return AsyncInvariantChecker(make_case(parts, workload=workload, store=store))
+    configs = parts_of(PATH, rules={"stopping": stopping or {}}, private=inputs)
+    return AsyncInvariantChecker(make_case(configs, workload=workload, store=store))
 
 
 def tick(number, rule_round, report=True, name="b", **changes):

@@ -180,7 +180,7 @@ def test_asynchronous_results_are_checked_once_for_each_complete_component(peers
     violations = list_violations(
         *agents,
         end=world_of(*agents),
-        parts=parts_of(PATH, synchrony="free"),
+        configs=parts_of(PATH, synchrony="free"),
         workload={"promises": name_the_agents},
     )
     assert [violation.split()[-1] for violation in violations] == components
@@ -191,4 +191,4 @@ def test_asynchronous_results_are_checked_once_for_each_complete_component(peers
 )
 def test_only_a_whole_component_of_two_asynchronous_agents_may_have_no_result(names, stranded, violations):
     agents = [ended(i, stranded="too few" if i in stranded else None) for i in names]
-    assert count(end=world_of(*agents), parts=parts_of(PATH, synchrony="free")) == violations
+    assert count(end=world_of(*agents), configs=parts_of(PATH, synchrony="free")) == violations

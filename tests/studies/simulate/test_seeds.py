@@ -43,7 +43,7 @@ def test_reference_runs_meet_their_own_guarantees(workload):
         for number in range(2) if workload in mechanisms_for_topology(topology) else ():
             reference = build_instance(topology, workload, number).reference_run()
             assert reference.broken == [], (topology, number)
-            assert set(reference.results) == set(build_instance(topology, workload, number).parts)
+            assert set(reference.results) == set(build_instance(topology, workload, number).configs)
 
 
 def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
@@ -156,7 +156,7 @@ def test_seeds_are_a_range_with_both_ends():
 @pytest.mark.extended("takes over a quarter of a second")
 def test_memory_lost_after_somebody_has_left_is_survived():
     played = build_instance("er-31", "private-goods", 5)
-    lost = StateLossEvent(kind="amnesia", at=0.02, agents=(sorted(played.parts)[0],), down=1.0)
+    lost = StateLossEvent(kind="amnesia", at=0.02, agents=(sorted(played.configs)[0],), down=1.0)
     drawn = next(case for case in cases_of(range(100), 100, free=False) if not (case.members or case.slow))
     case = replace(drawn, instance=played, events=[], finale=[lost], store="none", spares=False)
     assert simulate_case(case).violations == []

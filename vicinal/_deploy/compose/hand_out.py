@@ -274,7 +274,7 @@ def _generate_project(scenario: Path, flags: Sequence[str]) -> list[str]:
 
 def _describe_privacy(loaded: LoadedScenario) -> str:
     text = f"a project of {format_count(len(loaded.agents), 'agent')}"
-    if any(own.get("value", own) not in (None, {}) for own in loaded.private.values()):
+    if any(private.get("value", private) not in (None, {}) for private in loaded.private.values()):
         text += ", which reveals all their private inputs"
     if any(map(list_utility_functions, loaded.private.values())):
         text += "; every container has the utility functions of all"

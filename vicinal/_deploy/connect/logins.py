@@ -37,7 +37,9 @@ def grant_graph(graph: Path, network: str) -> dict[str, access.Grant]:
     grants = {}
     for node, config in configure_nodes(graph).items():
         name = node if _FILE_NAME.fullmatch(str(node)) else config.agent
-        grant = access.agent_grant(network, config.agent, config.hears, config.heard_by, one_way=True)
+        grant = access.agent_grant(
+            network, config.agent, config.in_neighbours, config.out_neighbours, one_way=True
+        )
         grants[f"agent-{name}.url"] = grant
     return grants | {"recorder.url": access.recorder_grant(network)}
 

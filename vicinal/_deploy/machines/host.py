@@ -95,7 +95,7 @@ class MachineHost(StandaloneHost):
         for entry in self._start["agents"]:
             config = AgentConfig.from_dict(entry["part"])
             # The world's machine needs only the world's packages, and the others need none of those.
-            names = list_agent_code({**config.rules, "world": None}, [config.utility])
+            names = list_agent_code({**config.rules, "world": None}, [config.private])
             if config.agent == find_world(config.rules):
                 names = [config.rules["world"]]
             try:

@@ -49,7 +49,7 @@ def compare_reported_outcomes(
     """
     mechanism = loaded.family
     components = _split_into_complete_components(loaded, reports, run)
-    functions = {path for own in loaded.private.values() for path in list_utility_functions(own)}
+    functions = {path for private in loaded.private.values() for path in list_utility_functions(private)}
     if is_bundled(mechanism) and all(map(is_bundled, set(loaded._user_code_paths()) - functions)):
         return _find_mismatch(loaded, components, numbers)
     try:

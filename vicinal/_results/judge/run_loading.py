@@ -75,7 +75,7 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
                 report["result"] = open_stored_arrays(report["result"], directory)
     run = str(meta.get("run"))
     mode = str(result.get("mode"))
-    recorded_run = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
+    recorded_run = RecordedRun(directory, run, mode, loaded, loaded, loaded.rules, reports, recorded)
     recorded_run = replace(recorded_run, _has_failed_record=may_lack_record, _lost_code=lost_code)
     if loaded._has_async_agents or (not may_lose and nx.is_weakly_connected(loaded.graph)):
         return recorded_run
@@ -150,7 +150,7 @@ def _read_record(directory: Path, loaded: LoadedScenario, may_lack_record: bool)
     if loaded.spec.record.every and not (may_lack_record or (directory / "telemetry.parquet").exists()):
         chunk_folder = directory / "telemetry"
         if not chunk_folder.is_dir():
-            if loaded.family.may_skip_measurements(loaded.contract()) and not len(recorded):
+            if loaded.family.may_skip_measurements(loaded.rules) and not len(recorded):
                 if notice := describe_missing_record(directory, loaded):
                     log_notice(notice)
                 return recorded

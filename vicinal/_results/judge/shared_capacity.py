@@ -65,7 +65,7 @@ def measure_shared_capacity(
     stopping = game.rules.get("stopping", {})
     # Agents stop before they converge exactly, so each allocation may be off by `stopping.tolerance *
     # stopping.scale`. The allowed error of the total therefore grows with the number of agents.
-    user_scale = len(game.own) * (stopping.get("scale") or 0.0)
+    user_scale = len(game.private) * (stopping.get("scale") or 0.0)
     shared: list[dict[str, Any]] = []
     for name, (_, capacity) in uses[0].items():
         amounts = [use[name][0] for use in uses if use[name][0] != 0.0]

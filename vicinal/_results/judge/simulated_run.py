@@ -29,40 +29,40 @@ GuaranteeCheck = Callable[
 
 
 def find_result_errors(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
 ) -> Iterator[str]:
     """Check a simulated run's results, and yield a message for each error. The reported number of agents and
     graph diameter must be right, and the mechanism's own checks must pass.
     """
-    yield from find_size_errors(parts, results)
-    yield from find_failed_checks(parts, results, records)
+    yield from find_size_errors(configs, results)
+    yield from find_failed_checks(configs, results, records)
 
 
-def find_size_errors(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]) -> Iterator[str]:
+def find_size_errors(configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]) -> Iterator[str]:
     """Yield a message if the agents report a wrong number of agents or a wrong diameter."""
-    first_result, size = next(iter(results.values())), (len(parts), graph_diameter(parts))
+    first_result, size = next(iter(results.values())), (len(configs), graph_diameter(configs))
     reported = getattr(first_result, "agents", None), getattr(first_result, "diameter", None)
     if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
         yield f"N = {reported[0]} and D = {reported[1]}, expected {size[0]} and {size[1]}"
 
 
 def find_failed_checks(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
 ) -> Iterator[str]:
     """Yield an error message for each of the mechanism's checks that the run fails. Yield nothing if some
     agent did not converge.
     """
-    rules = dict(next(iter(parts.values())).contract)
-    mechanism, graph = plugins.load_mechanism(rules["mechanism"]), graph_from_configs(parts)
+    rules = dict(next(iter(configs.values())).rules)
+    mechanism, graph = plugins.load_mechanism(rules["mechanism"]), graph_from_configs(configs)
     plain_results = fill_result_defaults(
         mechanism, {i: to_plain_data(results[i]) for i in sorted(results)}, graph, len(records)
     )
     first = next(iter(plain_results.values()))
     if not all(result["satisfied"] for result in plain_results.values()):
         return
-    component = Component(tuple(sorted(parts)), (), 0, first["diameter"], len(records), None)
-    game = Game(rules, {i: dict(config.utility) for i, config in parts.items()}, graph)
-    free = any(config.free for config in parts.values())
+    component = Component(tuple(sorted(configs)), (), 0, first["diameter"], len(records), None)
+    game = Game(rules, {i: dict(config.private) for i, config in configs.items()}, graph)
+    free = any(config.free for config in configs.values())
     environment = plugins.environment(mechanism.environments[0]) if len(mechanism.environments) == 1 else None
     run = FinishedRun(game, (component,), plain_results, free, environment=environment)
     numbers = evaluate_with_mechanism(mechanism, run)
@@ -83,19 +83,19 @@ def describe_failed_check(check: checks.Check) -> str:
     return f"{check.name}: {check.text}{limit}{flaw}"
 
 
-def graph_diameter(parts: Mapping[AgentId, AgentConfig]) -> int:
+def graph_diameter(configs: Mapping[AgentId, AgentConfig]) -> int:
     """Return the diameter of the communication graph."""
-    return measure_diameter(graph_from_configs(parts))
+    return measure_diameter(graph_from_configs(configs))
 
 
-def graph_from_configs(parts: Mapping[AgentId, AgentConfig]) -> nx.DiGraph:
+def graph_from_configs(configs: Mapping[AgentId, AgentConfig]) -> nx.DiGraph:
     """Return the communication graph that the agents' configurations describe."""
-    graph: nx.DiGraph = nx.DiGraph([(i, j) for i, config in parts.items() for j in config.hears])
-    graph.add_nodes_from(parts)  # an agent may have no neighbours
+    graph: nx.DiGraph = nx.DiGraph([(i, j) for i, config in configs.items() for j in config.in_neighbours])
+    graph.add_nodes_from(configs)  # an agent may have no neighbours
     return graph
 
 
-def find_wrong_counts(parts: Mapping[AgentId, AgentConfig], agents: int, diameter: int) -> Iterator[str]:
+def find_wrong_counts(configs: Mapping[AgentId, AgentConfig], agents: int, diameter: int) -> Iterator[str]:
     """Yield a problem unless these are the graph's number of agents and its diameter."""
-    if (agents, diameter) != (len(parts), graph_diameter(parts)):
-        yield f"N = {agents} and D = {diameter}, expected {len(parts)} and {graph_diameter(parts)}"
+    if (agents, diameter) != (len(configs), graph_diameter(configs)):
+        yield f"N = {agents} and D = {diameter}, expected {len(configs)} and {graph_diameter(configs)}"

@@ -52,13 +52,14 @@ class _RestrictedScenario(LoadedScenario):
     def _given_graph(self) -> GivenGraph:
         return self.whole._given_graph
 
-    def contract(self) -> dict[str, object]:
-        """Return the mechanism's public rules for this subset of agents.
+    @property
+    def rules(self) -> dict[str, object]:
+        """The mechanism's public rules for this subset of agents.
 
         If the subset is connected, the rules state the resource capacity available to a component of its
         size. Otherwise they are the rules of the whole scenario.
         """
-        rules = self.whole.contract()
+        rules = self.whole.rules
         return (
             scale_rules_to_component(rules, len(self.graph)) if nx.is_weakly_connected(self.graph) else rules
         )
@@ -108,7 +109,7 @@ def restrict_scenario_to_agents(
     graph = _final_graph(whole, reports, agents)
     if len(graph) == len(whole.graph) and graph.number_of_edges() == whole.graph.number_of_edges():
         return whole
-    private_inputs = {i: whole.utilities[i] for i in graph}
+    private_inputs = {i: whole.private[i] for i in graph}
     return _RestrictedScenario(
         whole.spec, whole.path, whole.text, replace(whole._built, graph=graph), private_inputs, whole
     )
@@ -134,7 +135,7 @@ def split_run(recorded_run: RecordedRun, groups: Sequence[Collection[str]]) -> I
         yield replace(
             recorded_run,
             loaded=loaded,
-            rules=loaded.contract(),
+            rules=loaded.rules,
             accounts=reports,
             record=_select_rows(record, {i: rows_of[i] for i in reports if i in rows_of}),
             _unheard=tuple(i for i in sorted(group) if i not in reports),

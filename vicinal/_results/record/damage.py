@@ -65,7 +65,7 @@ def describe_missing_record(directory: Path, loaded: LoadedScenario | None = Non
         loaded = loaded or load_for_display(directory)
         # Consensus may record nothing, but then it has no count either.
         has_count = result.get("mechanism") == "consensus" and result.get("rounds_to_tolerance") is not None
-        may_skip = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
+        may_skip = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.rules)
         has_recorded = has_count or not may_skip
     if not has_recorded:
         return None

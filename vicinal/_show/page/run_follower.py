@@ -369,7 +369,7 @@ class RunFollower:
         loaded = self.scene.loaded
         if loaded._has_async_agents or loaded.spec.record.trace:
             return True
-        return not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
+        return not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.rules)
 
     def _load_final_values(self, frames: FrameBuffer, result: Result) -> None:
         """Store the agents' final values as the only data point to plot. This is used for runs that

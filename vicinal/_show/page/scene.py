@@ -124,7 +124,7 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
         if quantity is not None and quantity.scale != 1:
             facts["sought"] = f"{quantity.target}, relative to {quantity.scale:.4g}"
     names = NamesOfIds(loaded, legend.links)
-    private = {agent: names.restore_in_input(loaded.utilities[agent]) for agent in agents}
+    private = {agent: names.restore_in_input(loaded.private[agent]) for agent in agents}
     if target is not None:
         for agent in private.keys() & target.values.keys():
             private[agent]["optimum"] = [float(x) for x in target.values[agent]]
@@ -159,7 +159,7 @@ def _list_drawn_edges(loaded: LoadedScenario, index_of: Mapping[str, int]) -> li
 
 
 def _describe_scenario(loaded: LoadedScenario) -> dict[str, object]:
-    rules, scenario = loaded.contract(), loaded.spec
+    rules, scenario = loaded.rules, loaded.spec
     stopping = rules.get("stopping", {})
     return {
         "scenario": str(scenario.name),
@@ -183,7 +183,7 @@ def _describe_scenario(loaded: LoadedScenario) -> dict[str, object]:
 
 def _name_unnamed_run(loaded: LoadedScenario) -> str | None:
     """Return the name of the user's function, if the scenario only has the name that any graph gets."""
-    function = loaded.contract().get("function") if loaded.spec.name == "graph" else None
+    function = loaded.rules.get("function") if loaded.spec.name == "graph" else None
     name = name_for_display(str(function)) if function else ""
     return name if name.isidentifier() else None
 

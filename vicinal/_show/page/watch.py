@@ -100,7 +100,7 @@ class TraceFeed:
 def has_stale_records(meta: Mapping[str, Any], loaded: LoadedScenario) -> bool:
     """Return whether 0.13.0 traced a user's function in rounds. No stored file has what it left out."""
     is_old = meta.get("versions", {}).get("vicinal") == "0.13.0"
-    return is_old and "function" in loaded.contract() and not loaded._has_async_agents
+    return is_old and "function" in loaded.rules and not loaded._has_async_agents
 
 
 def list_return_values(result: Result, loaded: LoadedScenario, agents: Sequence[str]) -> list[str | None]:

@@ -40,8 +40,8 @@ def run_mechanism(
     mechanism_config = replace(
         config,
         run=f"{config.run}-{number}",
-        contract=copy.deepcopy(rules),
-        utility=copy.deepcopy(private_input),
+        rules=copy.deepcopy(rules),
+        private=copy.deepcopy(private_input),
         on_down="wait",
         absent=(),
     )

@@ -236,7 +236,7 @@ class DecisionProtocol:
         """Complete the roll call with a masked sum. Also return whether all participants can renew the same
         result. A token in the clear would show the neighbours when this member's input has changed.
         """
-        tree = yield from elect_masked_tree(replace(agent_config, contract=self._config.rules))
+        tree = yield from elect_masked_tree(replace(agent_config, rules=self._config.rules))
         token = self.renewal.token if self.renewal else 0.0
         terms, tokens = yield from aggregate_masked(
             tree, self._mechanism_run.terms, AggregationTerms((token,))

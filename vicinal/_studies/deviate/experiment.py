@@ -208,7 +208,7 @@ def measure_deviation_gains(
         points = sorted([*points, finer], key=lambda point: point.size)
     return DeviationReport(
         scenario=str(stage.loaded.spec.name),
-        mechanism=stage.loaded.contract()["mechanism"],
+        mechanism=stage.loaded.rules["mechanism"],
         agents=wish.agents,
         strategy=wish.strategy,
         honest_size=type(first).honest,

@@ -303,7 +303,7 @@ class InputTrials:
         section = base.spec.environment.model_copy(update={"values": self._entries | entries})
         scenario = base.spec.model_copy(update={"environment": section})
         base.family.check(scenario)
-        return replace(base, spec=scenario, utilities=base._build_inputs(scenario))
+        return replace(base, spec=scenario, private=base._build_inputs(scenario))
 
     def _is_refusal(self, error: BaseException) -> bool:
         """Return whether an error only shows that a false input is unusable. A user's code may raise anything

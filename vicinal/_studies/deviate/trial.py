@@ -133,13 +133,13 @@ class ExperimentSetup:
 
     def parts(self, bound: int | None) -> dict[str, AgentConfig]:
         """Return each agent's configuration for a trial of at most ``bound`` rounds."""
-        rules = self.loaded.contract()
+        rules = self.loaded.rules
         stopping = self.lies.stopping(rules)
         if bound is not None:
             stopping["max_rounds"] = bound
         rules = {**rules, "stopping": stopping}
         configs = self.loaded.parts("deviate")
-        return {i: replace(config, contract=rules, record_every=1) for i, config in configs.items()}
+        return {i: replace(config, rules=rules, record_every=1) for i, config in configs.items()}
 
 
 def true_utility_functions(loaded: LoadedScenario) -> dict[str, UtilityFunction]:
@@ -151,12 +151,12 @@ def true_utility_functions(loaded: LoadedScenario) -> dict[str, UtilityFunction]
     def of(private_input: dict[str, Any]) -> UtilityFunction:
         return lambda x: environment.value(private_input, x.tolist())
 
-    return {i: of(private_input) for i, private_input in loaded.utilities.items()}
+    return {i: of(private_input) for i, private_input in loaded.private.items()}
 
 
 def run_trial(
     stage: ExperimentSetup,
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     protocol: ProtocolFactory,
     name: str = "run",
     far: float = math.inf,
@@ -165,7 +165,7 @@ def run_trial(
 
     Args:
         stage: the experiment's setup.
-        parts: each agent's configuration.
+        configs: each agent's configuration.
         protocol: the function that starts an agent's protocol, for trials in this process.
         name: the run's name, for trials over a broker.
         far: a trial that has not converged counts as diverged if an allocation exceeds this.
@@ -174,12 +174,12 @@ def run_trial(
     Raises:
         RunFailed: if an agent fails. The message names the agent.
     """
-    limit = next(iter(parts.values())).contract["stopping"].get("max_rounds")
+    limit = next(iter(configs.values())).rules["stopping"].get("max_rounds")
     try:
         if stage.over in ("lockstep", "virtual"):
-            results, last_rounds = _simulate(stage, parts, protocol, limit)
+            results, last_rounds = _simulate(stage, configs, protocol, limit)
         else:
-            results, last_rounds = _run_over_broker(stage, parts, name), {}
+            results, last_rounds = _run_over_broker(stage, configs, name), {}
     except Diverged as error:
         return _diverged_result(str(error), limit or 0), {}
     except UtilityError as error:

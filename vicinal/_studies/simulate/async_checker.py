@@ -36,9 +36,9 @@ class AsyncInvariantChecker(InvariantChecker):
             # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
             # cannot parse a reply if it has forgotten the message that it sent.
             self.expected_drops = self.expected_drops | {"body"}
-        self._configs, self._check_guarantees = case.instance.parts, case.instance.guarantee_check
+        self._configs, self._check_guarantees = case.instance.configs, case.instance.guarantee_check
         self._diameter = case.instance.reference_run().diameter
-        self._rules = next(iter(self._configs.values())).contract
+        self._rules = next(iter(self._configs.values())).rules
         workload = case.instance.workload
         self._hops = self._diameter if workload.hops is None else workload.hops(self._configs)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
@@ -95,7 +95,7 @@ class AsyncInvariantChecker(InvariantChecker):
         if self._windows:
             limit = stopping["tolerance"]
             if stopping.get("relative"):
-                inputs = [config.utility["value"][0] for config in self._configs.values()]
+                inputs = [config.private["value"][0] for config in self._configs.values()]
                 limit *= max(inputs) - min(inputs)
             # Agents need D rounds to learn whether their estimates agree, where D is the graph's diameter. So
             # check the estimates from D rounds before the stop, on which the decision to stop was based.

@@ -148,7 +148,7 @@ class SimulationCase:
                 ASYNC_RESTART_FACTOR * reference.seconds * max(self.faults.slow.values(), default=1.0)
             )
         if self.members:
-            grace = next(iter(self.instance.parts.values())).grace
+            grace = next(iter(self.instance.configs.values())).grace
             faults_end += SUSPICIONS * (grace + MAX_SILENCE_TIMEOUT)
             running_time = EPOCHS * (running_time + RECOVERY_PHASES * (MAX_RESEND_SECONDS + 2 * slowest))
         if self.slow is not None:
@@ -178,7 +178,7 @@ class SimulationCase:
 
     def describe(self) -> dict[str, object]:
         """Return the case's parameters as JSON-serialisable data."""
-        config = next(iter(self.instance.parts.values()))
+        config = next(iter(self.instance.configs.values()))
         return {
             "seed": self.seed,
             "instance": self.instance.name,
@@ -232,7 +232,7 @@ def generate_case(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Simula
             finale = _generate_final_faults(rng, seed)
     else:
         faults = scenario_faults.model_copy(update={"seed": seed})
-    store = _draw_store(rng, len(instance.parts))
+    store = _draw_store(rng, len(instance.configs))
     events = _schedule_on(instance, faults, seed)
     snapshot_every = 64 if store == "disk" else rng.choice((1, 3, 16, 64, 1000))
     exits = rng.random() < 0.5 and not _may_need_finished_agents(instance, events, store)
@@ -246,7 +246,7 @@ def generate_case(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Simula
         store,
         snapshot_every,
         exits,
-        prompt=_draw_prompt_timers(rng, len(instance.parts)),
+        prompt=_draw_prompt_timers(rng, len(instance.configs)),
         spares=not members,
         members=members,
     )
@@ -280,12 +280,12 @@ def _draw_prompt_timers(rng: random.Random, agents: int) -> bool:
 
 def _list_agents(instance: SimulationInstance) -> list[str]:
     """Return the ids that random faults may hit, which do not include the world's."""
-    return sorted(i for i, config in instance.parts.items() if i != find_world(config.rules))
+    return sorted(i for i, config in instance.configs.items() if i != find_world(config.rules))
 
 
 def _schedule_on(instance: SimulationInstance, faults: FaultsSection, seed: int) -> list[AnyEvent]:
     agents = _list_agents(instance)
-    edges = [(i, j) for i in agents for j in remove_world(instance.parts[i]).hears]
+    edges = [(i, j) for i in agents for j in remove_world(instance.configs[i]).in_neighbours]
     return schedule(faults, agents, edges, seed)
 
 
@@ -303,7 +303,7 @@ def _may_need_finished_agents(instance: SimulationInstance, events: Sequence[Any
 
 
 def _has_early_returns(instance: SimulationInstance) -> bool:
-    is_allowed = may_return_alone(next(iter(instance.parts.values())))
+    is_allowed = may_return_alone(next(iter(instance.configs.values())))
     return is_allowed and len(set(map(len, instance.reference_run().words.values()))) > 1
 
 
@@ -311,7 +311,7 @@ def _membership_can_change(instance: SimulationInstance, events: Sequence[AnyEve
     """Return whether the set of participating agents can change. It can if an agent leaves, joins or crashes
     permanently, or if agents are configured to continue without silent neighbours.
     """
-    return any(config.on_down == "continue" for config in instance.parts.values()) or any(
+    return any(config.on_down == "continue" for config in instance.configs.values()) or any(
         isinstance(event, LeaveEvent | JoinEvent)
         or (isinstance(event, CrashEvent) and event.downtime == math.inf)
         for event in events
@@ -322,7 +322,9 @@ def cpu_steps_per_round(instance: SimulationInstance) -> int:
     """Estimate the CPU work of one round, in processing steps. Each agent takes one step of its own and one
     for each neighbour.
     """
-    return sum(1 + len({*config.hears, *config.heard_by}) for config in instance.parts.values())
+    return sum(
+        1 + len({*config.in_neighbours, *config.out_neighbours}) for config in instance.configs.values()
+    )
 
 
 def _maybe_add_slow_machine(case: SimulationCase) -> SimulationCase:
@@ -347,7 +349,7 @@ def _tolerates_agent_loss(instance: SimulationInstance) -> bool:
     """Return whether the agents of this problem instance can still finish if one of them is
     permanently lost.
     """
-    return instance.workload.may_lose(dict(next(iter(instance.parts.values())).contract))
+    return instance.workload.may_lose(dict(next(iter(instance.configs.values())).rules))
 
 
 def _generate_membership_case(seed: int) -> SimulationCase:
@@ -362,7 +364,8 @@ def _generate_membership_case(seed: int) -> SimulationCase:
         base_instance = _maybe_draw_instance_that_needs_notice(seed, topology) or base_instance
     on_down = "continue" if continues else "wait"
     configs = {
-        i: replace(base_instance.parts[i], on_down=on_down, grace=grace) for i in sorted(base_instance.parts)
+        i: replace(base_instance.configs[i], on_down=on_down, grace=grace)
+        for i in sorted(base_instance.configs)
     }
     instance = SimulationInstance(
         f"{base_instance.name}/members",
@@ -441,7 +444,7 @@ def _generate_membership_faults(
             "until": end,
             "storm": faults.storm.model_copy(update={"between": (0.0, end), "lasts": lasts}),
             "event": tuple(
-                _generate_membership_events(rng, sorted(instance.parts), end, continues=continues)
+                _generate_membership_events(rng, sorted(instance.configs), end, continues=continues)
             ),
         }
     )

@@ -79,7 +79,7 @@ class SimulationInstance:
 
     Attributes:
         name: a unique name.
-        parts: each agent's configuration.
+        configs: each agent's configuration.
         workload: the workload that the instance was sampled from, which defines its guarantees.
         protocol: a generator function that takes a configuration and an optional snapshot.
         scenario: the user's scenario, if the instance has all agents of one.
@@ -87,7 +87,7 @@ class SimulationInstance:
     """
 
     name: str
-    parts: dict[AgentId, AgentConfig]
+    configs: dict[AgentId, AgentConfig]
     workload: Workload
     protocol: Callable[..., Any] = protocol_of
     _reference: ReferenceRun | None = field(default=None, repr=False)
@@ -105,7 +105,7 @@ class SimulationInstance:
     @property
     def is_asynchronous(self) -> bool:
         """Whether the agents run asynchronously."""
-        return any(config.free for config in self.parts.values())
+        return any(config.free for config in self.configs.values())
 
     def reference_run(self) -> ReferenceRun:
         """Return the fault-free reference run, computing it on first use."""
@@ -122,7 +122,7 @@ class SimulationInstance:
         The result is cached.
         """
         if epoch not in self._hashes_by_epoch:
-            configs = {i: replace(config, epoch=epoch) for i, config in self.parts.items()}
+            configs = {i: replace(config, epoch=epoch) for i, config in self.configs.items()}
             restarted = SimulationInstance(self.name, configs, self.workload, self.protocol)
             self._hashes_by_epoch[epoch] = restarted.reference_run().words
         return self._hashes_by_epoch[epoch]
@@ -131,14 +131,14 @@ class SimulationInstance:
         self, results: Mapping[AgentId, Any], records: simulated_run.MeasurementRounds
     ) -> list[str]:
         """Return what is wrong with the results of the fault-free run."""
-        errors = list(self.guarantee_check(self.parts, results, records))
+        errors = list(self.guarantee_check(self.configs, results, records))
         if self.scenario is not None:
-            reasons = explain_failed_run(self.scenario, self.parts, results, len(records))
+            reasons = explain_failed_run(self.scenario, self.configs, results, len(records))
             errors += [reason for reason in reasons if reason not in errors]
         return errors
 
     def _run_lockstep_reference(self) -> ReferenceRun:
-        hashes: dict[AgentId, list[int]] = {i: [] for i in self.parts}
+        hashes: dict[AgentId, list[int]] = {i: [] for i in self.configs}
         records: list[dict[AgentId, Mapping[str, float]]] = []
 
         def observe(round_: int, messages: BlockMessages) -> None:
@@ -147,12 +147,12 @@ class SimulationInstance:
                 hashes[i].append(hash_message(message))
             records.append({i: message.record for i, message in sent.items() if message.record is not None})
 
-        protocols = {i: self.protocol(config, None) for i, config in self.parts.items()}
-        in_neighbours = {i: config.hears for i, config in self.parts.items()}
+        protocols = {i: self.protocol(config, None) for i, config in self.configs.items()}
+        in_neighbours = {i: config.in_neighbours for i, config in self.configs.items()}
         # The runs that are compared with this one get decoded messages.
-        is_user_protocol = any(config._is_user_protocol for config in self.parts.values())
-        wire = LockstepWire(self.parts) if is_user_protocol else None
-        wire_format = wire_format_of(next(iter(self.parts.values())))
+        is_user_protocol = any(config._is_user_protocol for config in self.configs.values())
+        wire = LockstepWire(self.configs) if is_user_protocol else None
+        wire_format = wire_format_of(next(iter(self.configs.values())))
         stranded = None
         try:
             end = lockstep.run_block(
@@ -162,7 +162,7 @@ class SimulationInstance:
                     validate=True,
                     wire=wire_format,
                     codec=wire,
-                    peers=list_returning_peers(self.parts),
+                    peers=list_returning_peers(self.configs),
                 ),
                 observe,
             )
@@ -172,11 +172,11 @@ class SimulationInstance:
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
             stranded = str(error) if isinstance(error, ComponentTooSmall) else None
-        diameter = simulated_run.graph_diameter(self.parts)
+        diameter = simulated_run.graph_diameter(self.configs)
         return ReferenceRun(results, rounds, hashes, broken, diameter, stranded=stranded)
 
     def _run_async_reference(self) -> ReferenceRun:
-        world = SimulatedWorld(self.parts, self.protocol, seed=0)
+        world = SimulatedWorld(self.configs, self.protocol, seed=0)
         world.start()
         results: dict[AgentId, Any] = {}
         try:
@@ -187,7 +187,7 @@ class SimulationInstance:
             broken = [f"{type(error).__name__}: {error}"]
         ticks = max(agent.round + 1 for agent in world.agents.values())
         return ReferenceRun(
-            results, ticks, {}, broken, simulated_run.graph_diameter(self.parts), world.network.now
+            results, ticks, {}, broken, simulated_run.graph_diameter(self.configs), world.network.now
         )
 
 

@@ -57,7 +57,7 @@ class InvariantChecker(abc.ABC):
         self._instance = case.instance
         self._store = case.store
         self._may_have_lost_state = False
-        self._islands = list(split_into_islands(case.instance.parts))
+        self._islands = list(split_into_islands(case.instance.configs))
         self._hash = hashlib.sha256()
         self._world: SimulatedWorld | None = None
         self._progress: dict[AgentId, AgentProgress] = {}
@@ -148,7 +148,7 @@ class InvariantChecker(abc.ABC):
             return
         if not any(agent.neighbours.absent for agent in agents.values()):
             results = {i: agent.result for i, agent in agents.items()}
-            for violation in find_failed_conditions(scenario, self._instance.parts, results):
+            for violation in find_failed_conditions(scenario, self._instance.configs, results):
                 self.record_violation(f"at the end: {violation}")
 
 
@@ -163,7 +163,9 @@ class SyncInvariantChecker(InvariantChecker):
         super().__init__(case)
         self._reference: ReferenceRun = case.instance.reference_run()
         self._exact = case.store not in ("torn", "full")
-        self._peers = {i: sorted({*p.hears, *p.heard_by}) for i, p in case.instance.parts.items()}
+        self._peers = {
+            i: sorted({*p.in_neighbours, *p.out_neighbours}) for i, p in case.instance.configs.items()
+        }
 
     def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
         instance = agent.protocol_instance

@@ -52,7 +52,7 @@ class MembershipInvariantChecker(InvariantChecker):
         self._references: dict[tuple[Any, ...], SimulationInstance] = {}
         self._final_reports: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
         self._lost_state: set[AgentId] = (
-            set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
+            set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.configs)
         )
 
     def happened(self, now: float, what: str) -> None:
@@ -90,13 +90,15 @@ class MembershipInvariantChecker(InvariantChecker):
     @property
     def _may_return_alone(self) -> bool:
         """Whether an agent can have a result before distant members of its component have begun."""
-        return may_return_alone(next(iter(self._instance.parts.values())))
+        return may_return_alone(next(iter(self._instance.configs.values())))
 
     def _compare_with_lockstep(self, agent: AgentDriver, where: str) -> None:
         configs = self._component_configs(agent, where)
         if not configs:
             return
-        if any(i not in configs[j].hears for i, config in configs.items() for j in config.hears):
+        if any(
+            i not in configs[j].in_neighbours for i, config in configs.items() for j in config.in_neighbours
+        ):
             return  # the one-sided link is recorded as a violation, and has no lockstep run
         reference = self._of(configs).reference_run()
         if not reference.results:
@@ -132,7 +134,7 @@ class MembershipInvariantChecker(InvariantChecker):
             if peers is None:
                 self.record_violation(f"{where}: has a result, but {i} never took part in that epoch")
                 peers = ()
-            group[i] = restrict_neighbours(self._instance.parts[i], peers)
+            group[i] = restrict_neighbours(self._instance.configs[i], peers)
             for j in peers:
                 if i not in peers_by_agent.get(j, (i,)):
                     self.record_violation(
@@ -142,7 +144,7 @@ class MembershipInvariantChecker(InvariantChecker):
         return dict(sorted(group.items()))
 
     def _of(self, configs: Mapping[AgentId, AgentConfig]) -> SimulationInstance:
-        key = tuple((i, config.hears) for i, config in configs.items())
+        key = tuple((i, config.in_neighbours) for i, config in configs.items())
         if key not in self._references:
             instance = self._instance
             self._references[key] = SimulationInstance(
@@ -155,7 +157,7 @@ class MembershipInvariantChecker(InvariantChecker):
         return world.all_finished() and all(
             j in world.lost or j in agent.peers
             for i, agent in world.agents.items()
-            for j in self._instance.parts[i].hears
+            for j in self._instance.configs[i].in_neighbours
         )
 
     def check_final_state(self, world: SimulatedWorld) -> None:
@@ -169,7 +171,7 @@ class MembershipInvariantChecker(InvariantChecker):
                 self._compare_with_lockstep(agent, f"at the end, agent {name}, round {agent.round}")
         if (problem := world.describe_disagreement()) is not None:
             self.record_violation(f"at the end: {problem}")
-        links = {(i, j) for i, config in self._instance.parts.items() for j in config.hears}
+        links = {(i, j) for i, config in self._instance.configs.items() for j in config.in_neighbours}
         reports: Mapping[AgentId, Mapping[str, Any]] = self._final_reports
         if (scenario := self._instance.scenario) is not None:  # a user's agents need not count each other
             reports = fill_report_defaults(scenario.family, reports, scenario.graph)
@@ -187,7 +189,7 @@ class MembershipInvariantChecker(InvariantChecker):
 
     def _check_guarantees(self, agents: Mapping[AgentId, AgentDriver]) -> None:
         configs = {
-            i: restrict_neighbours(self._instance.parts[i], agent.peers) for i, agent in agents.items()
+            i: restrict_neighbours(self._instance.configs[i], agent.peers) for i, agent in agents.items()
         }
         stranded = [i for i, agent in agents.items() if agent.protocol_instance.stranded is not None]
         if stranded:
@@ -203,7 +205,7 @@ class MembershipInvariantChecker(InvariantChecker):
             self.record_violation(f"at the end, in the component of {', '.join(agents)}: {violation}")
 
 
-def restrict_neighbours(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
+def restrict_neighbours(config: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
     """Return an agent's configuration with its neighbours restricted to ``peers``."""
-    absent = tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in peers)
-    return replace(part, hears=peers, heard_by=peers, absent=absent)
+    absent = tuple(j for j in sorted({*config.in_neighbours, *config.out_neighbours}) if j not in peers)
+    return replace(config, in_neighbours=peers, out_neighbours=peers, absent=absent)

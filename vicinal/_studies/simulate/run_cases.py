@@ -188,9 +188,9 @@ def _create_world(
 ) -> SimulatedWorld:
     reference, asynchronous = case.instance.reference_run(), case.instance.is_asynchronous
     fate = build_delivery_model(case.faults, case.events, free=asynchronous)
-    has_world = find_world(next(iter(case.instance.parts.values())).rules)
+    has_world = find_world(next(iter(case.instance.configs.values())).rules)
     world = SimulatedWorld(
-        apply_slowdowns(case.instance.parts, case.faults),
+        apply_slowdowns(case.instance.configs, case.faults),
         case.instance.protocol,
         case.seed,
         fate=spare_world(fate) if has_world else fate,

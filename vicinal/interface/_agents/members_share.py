@@ -66,7 +66,7 @@ def _run_on_share(
         resume = len(routes.agents), None
     members, state = resume
     with closing(
-        factory(replace(config, contract=scale_rules_to_component(config.rules, members)), state)
+        factory(replace(config, rules=scale_rules_to_component(config.rules, members)), state)
     ) as inner:
         try:
             say = next(inner)

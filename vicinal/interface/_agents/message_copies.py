@@ -80,7 +80,7 @@ def _replace_contents(say: Say, body: Any, to: Mapping[Any, Any], record: Mappin
         to,
         say.kind,
         say.accepts,
-        say.accepts_told,
+        say.accepts_direct,
         say.report,
         record,
         say.snapshot,
@@ -92,9 +92,9 @@ def _replace_contents(say: Say, body: Any, to: Mapping[Any, Any], record: Mappin
 
 def copy_received(heard: Heard) -> Heard:
     """Return a copy of ``heard`` whose mutable messages no other agent holds."""
-    direct = _copy_each_incoming(heard.told) if heard.told else {}
+    direct = _copy_each_incoming(heard.direct) if heard.direct else {}
     return Heard(
-        _copy_each_incoming(heard.said), direct, heard.gone, heard.report, heard.verdict, heard.skipped
+        _copy_each_incoming(heard.messages), direct, heard.gone, heard.report, heard.decision, heard.skipped
     )
 
 

@@ -16,40 +16,40 @@ if TYPE_CHECKING:
 STRATEGY_KEY = "strategy"
 
 
-def with_strategy(part: AgentConfig, spec: Mapping[str, object]) -> AgentConfig:
+def with_strategy(config: AgentConfig, spec: Mapping[str, object]) -> AgentConfig:
     """Return a copy of an agent's configuration with a strategy added.
 
     Args:
         spec: the argument of ``build``. Its key ``life`` names the deviating protocol as ``module:function``,
             and is optional for the mechanisms that the registry lists.
     """
-    return replace(part, utility={**part.private, STRATEGY_KEY: dict(spec)})
+    return replace(config, private={**config.private, STRATEGY_KEY: dict(spec)})
 
 
-def protocol_of(part: AgentConfig, resume: object = None) -> Protocol:
+def protocol_of(config: AgentConfig, resume: object = None) -> Protocol:
     """Start an agent's protocol, with the strategy in its configuration if there is one.
 
     Raises:
         ValueError: as ``vicinal.interface.strategies.build`` and ``start_deviating_protocol``.
     """
-    if STRATEGY_KEY not in part.private:
-        return registry.protocol_of(part, resume)
-    private_input = dict(part.private)
+    if STRATEGY_KEY not in config.private:
+        return registry.protocol_of(config, resume)
+    private_input = dict(config.private)
     description = private_input.pop(STRATEGY_KEY)
     return start_deviating_protocol(
-        replace(part, utility=private_input), build(description), resume, life=description.get("life")
+        replace(config, private=private_input), build(description), resume, life=description.get("life")
     )
 
 
 def start_deviating_protocol(
-    part: AgentConfig, strategy: Strategy, resume: object, *, life: str | None
+    config: AgentConfig, strategy: Strategy, resume: object, *, life: str | None
 ) -> Protocol:
     """Start the protocol of a deviating agent.
 
     Raises:
         ValueError: for a mechanism without strategies, and in asynchronous mode.
     """
-    if part.free:
+    if config.free:
         raise ValueError("strategies run only in rounds, not in asynchronous mode")
-    factory = import_object(life or registry.deviating_protocol_path(part.rules))
-    return registry.start_protocol(lambda config, state: factory(config, state, strategy), part, resume)
+    factory = import_object(life or registry.deviating_protocol_path(config.rules))
+    return registry.start_protocol(lambda current, state: factory(current, state, strategy), config, resume)

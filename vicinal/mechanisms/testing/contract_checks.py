@@ -45,7 +45,7 @@ _CHECKS_NEEDING_NASH = {*_CHECKS_NEEDING_PROBLEM, "residual", "no profitable dev
 
 def check_mechanism(
     build: Build,
-    hears: InNeighbourMap,
+    in_neighbours: InNeighbourMap,
     utilities: Mapping[AgentId, Utility],
     problem: Problem | None = None,
     *,
@@ -60,8 +60,8 @@ def check_mechanism(
     Exceptions raised by a contract propagate, except those from ``accepts``, which are reported as findings.
 
     Args:
-        build: takes ``hears`` and ``utilities``, and returns each agent's contract.
-        hears: each agent's in-neighbours.
+        build: takes ``in_neighbours`` and ``utilities``, and returns each agent's contract.
+        in_neighbours: each agent's in-neighbours.
         utilities: each agent's valuation.
         problem: the planner's problem: ``Shares``, ``Common`` or a custom ``Problem``. Without it,
             feasibility, efficiency and individual rationality are not checked.
@@ -73,20 +73,20 @@ def check_mechanism(
     Returns:
         A report with one finding per check. If "well formed" fails, the other checks are skipped.
     Raises:
-        ValueError: for an unknown name in ``without``, or if contracts, utilities and ``hears`` do not have
-            the same agents.
+        ValueError: for an unknown name in ``without``, or if contracts, utilities and ``in_neighbours`` do
+            not have the same agents.
     """
     without = {finding_name_from_label(name) for name in without}
     if unknown := without - set(CONTRACT_CHECKS):
         raise ValueError(f"unknown checks {sorted(unknown)}; expected some of {list(CONTRACT_CHECKS)}")
-    contracts = build(hears, utilities)
-    if not set(contracts) == set(hears) == set(utilities):
+    contracts = build(in_neighbours, utilities)
+    if not set(contracts) == set(in_neighbours) == set(utilities):
         raise ValueError(
             f"got contracts for {sorted(contracts)} and utilities for {sorted(utilities)}; expected "
-            f"{sorted(hears)}"
+            f"{sorted(in_neighbours)}"
         )
     instance = Instance(
-        build, hears, utilities, problem, contraction, seed, draw, contracts, nash, "as given"
+        build, in_neighbours, utilities, problem, contraction, seed, draw, contracts, nash, "as given"
     )
     findings = [message_checks.check_messages_well_formed(instance)]
     others = [check_name for check_name in CONTRACT_CHECKS if check_name != findings[0].law]

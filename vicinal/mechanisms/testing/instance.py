@@ -61,7 +61,7 @@ class Instance:
 
     Attributes:
         build: builds all contracts from the in-neighbours and the utilities.
-        hears: each agent's in-neighbours.
+        in_neighbours: each agent's in-neighbours.
         utilities: each agent's valuation.
         problem: the planner's problem that the mechanism should solve, or None.
         contraction: the claimed contraction of best responses, or None.
@@ -73,7 +73,7 @@ class Instance:
     """
 
     build: Build
-    hears: InNeighbourMap
+    in_neighbours: InNeighbourMap
     utilities: Mapping[AgentId, Utility]
     problem: Problem | None
     contraction: Contraction | None
@@ -86,7 +86,7 @@ class Instance:
     @property
     def agents(self) -> tuple[AgentId, ...]:
         """All agent ids, sorted."""
-        return tuple(sorted(self.hears))
+        return tuple(sorted(self.in_neighbours))
 
     @property
     def some(self) -> tuple[AgentId, ...]:
@@ -98,7 +98,7 @@ class Instance:
 
     def listeners(self, agent: AgentId) -> tuple[AgentId, ...]:
         """Return the agents that receive this agent's messages."""
-        return tuple(i for i in self.agents if agent in self.hears[i])
+        return tuple(i for i in self.agents if agent in self.in_neighbours[i])
 
     def opening(self) -> dict[AgentId, Matrix]:
         """Return every agent's first message."""
@@ -139,7 +139,7 @@ class Instance:
         """Return the data that an agent extracts from its neighbours' messages to compute its response and
         tax.
         """
-        return self.contracts[agent].view(TrackedMessages(profile, self.hears[agent]))
+        return self.contracts[agent].view(TrackedMessages(profile, self.in_neighbours[agent]))
 
     def reply(self, agent: AgentId, profile: Profile) -> Matrix:
         """Return an agent's best response to the other agents' messages in ``profile``."""

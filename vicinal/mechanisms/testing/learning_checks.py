@@ -209,7 +209,8 @@ def check_converges_to_nash(make: Callable[[], Learning], play: Instance, rounds
     start = distance = float(np.abs(flatten_profile(profile) - flatten_profile(play.nash)).max())
     for _ in range(rounds):
         messages = {
-            i: {OWN: profile[i].copy(), **{j: profile[j].copy() for j in play.hears[i]}} for i in play.agents
+            i: {OWN: profile[i].copy(), **{j: profile[j].copy() for j in play.in_neighbours[i]}}
+            for i in play.agents
         }
         beliefs = {i: learnings[i].update(messages[i]) for i in play.agents}
         profile = {
@@ -227,17 +228,18 @@ def check_converges_to_nash(make: Callable[[], Learning], play: Instance, rounds
 
 
 def _build_default_mechanism(
-    hears: InNeighbourMap, utilities: Mapping[AgentId, Utility]
+    in_neighbours: InNeighbourMap, utilities: Mapping[AgentId, Utility]
 ) -> dict[AgentId, Contract[Any]]:
     """Build the private-goods mechanism on which a learning rule's convergence is checked by default.
 
     All N agents' utilities must have the same curvature 1/a. The parameter delta = (N-1) a then halves errors
     in each round.
     """
-    routes = samples.routes(hears)
+    routes = samples.routes(in_neighbours)
     a = 1.0 / float(next(iter(utilities.values())).curvature[0][0])
     return {
-        i: PrivateGoods(routes[i], hears[i], utilities[i], [5.0], 0.99, (len(hears) - 1) * a) for i in hears
+        i: PrivateGoods(routes[i], in_neighbours[i], utilities[i], [5.0], 0.99, (len(in_neighbours) - 1) * a)
+        for i in in_neighbours
     }
 
 
@@ -245,7 +247,7 @@ def check_learning(
     make: Callable[[], Learning],
     *,
     build: Build = _build_default_mechanism,
-    hears: InNeighbourMap | None = None,
+    in_neighbours: InNeighbourMap | None = None,
     utilities: Mapping[AgentId, Utility] | None = None,
     rounds: int = 400,
     without: Collection[str] = (),
@@ -256,7 +258,7 @@ def check_learning(
     Args:
         make: returns a new instance of the dynamic with no history.
         build: builds the contracts for the convergence check, as in ``check_mechanism``.
-        hears, utilities: the test problem; by default three agents on a ring with equal curvatures.
+        in_neighbours, utilities: the test problem; by default three agents on a ring with equal curvatures.
         rounds: the number of rounds in which an old belief, and the distance to the Nash message, must shrink
             to 5 %.
         without: checks to skip, such as "beliefs in convex hull" for dynamics that extrapolate.
@@ -264,12 +266,14 @@ def check_learning(
     Raises:
         ValueError: for an unknown name in ``without``, or contracts without a Nash message.
     """
-    hears = samples.ring(3) if hears is None else hears
+    in_neighbours = samples.ring(3) if in_neighbours is None else in_neighbours
     if utilities is None:
         utilities = {
-            i: Quadratic(np.array([-0.5]), np.array([10.0 + k])) for k, i in enumerate(sorted(hears))
+            i: Quadratic(np.array([-0.5]), np.array([10.0 + k])) for k, i in enumerate(sorted(in_neighbours))
         }
-    instance = Instance(build, hears, utilities, None, None, seed, None, build(hears, utilities))
+    instance = Instance(
+        build, in_neighbours, utilities, None, None, seed, None, build(in_neighbours, utilities)
+    )
     nash, method = find_nash(instance)
     if nash is None:
         raise ValueError(f"the contracts have no Nash message to converge to: {method}")

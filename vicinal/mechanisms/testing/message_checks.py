@@ -35,7 +35,7 @@ def check_contract_deterministic(instance: Instance) -> Finding:
         # this check; a separate check, named "distributed", looks for it.
         answers = []
         for _ in range(2):
-            fresh = replace(instance, contracts=instance.build(instance.hears, instance.utilities))
+            fresh = replace(instance, contracts=instance.build(instance.in_neighbours, instance.utilities))
             opening, first = fresh.contracts[i].opening(), compute_response_and_outcome(fresh, i, profile)
             compute_response_and_outcome(fresh, i, other)
             if not _are_results_identical(first, compute_response_and_outcome(fresh, i, profile)):
@@ -54,7 +54,7 @@ def check_messages_unmodified(instance: Instance) -> Finding:
     profile = instance.random(20)
     for i in instance.agents:
         contract = instance.contracts[i]
-        inbox = TrackedMessages(profile, instance.hears[i])
+        inbox = TrackedMessages(profile, instance.in_neighbours[i])
         own_message = profile[i].copy()
         view = contract.view(inbox)
         steady = are_bit_identical(
@@ -134,7 +134,7 @@ def check_invalid_messages_rejected(instance: Instance) -> Finding:
     """Check that messages of the wrong type, dtype or shape are rejected without raising."""
     worst = WorstCase()
     for i in instance.agents:
-        for j in instance.hears[i]:
+        for j in instance.in_neighbours[i]:
             for description, body in _generate_invalid_messages(instance.contracts[j].opening()):
                 try:
                     accepted = instance.contracts[i].accepts(body, j)
@@ -178,7 +178,7 @@ def check_uses_only_neighbours(instance: Instance) -> Finding:
     noise = instance.random(51)
     unrelated = instance.random(52)
     for i in instance.agents:
-        contract, inbox = instance.contracts[i], TrackedMessages(profile, instance.hears[i])
+        contract, inbox = instance.contracts[i], TrackedMessages(profile, instance.in_neighbours[i])
         view = contract.view(inbox)
         first = contract.best_response(view), contract.outcome(profile[i].copy(), view)
         for j in inbox.strangers:
@@ -190,7 +190,7 @@ def check_uses_only_neighbours(instance: Instance) -> Finding:
             return Finding("distributed", None, 0, f"{i} is not deterministic")
         # Look for state that leaks between agents: run all other agents on unrelated messages, then check
         # that this agent's results are unchanged.
-        neighbourhood = {i, *instance.hears[i]}
+        neighbourhood = {i, *instance.in_neighbours[i]}
         scrambled = {j: message if j in neighbourhood else noise[j] for j, message in profile.items()}
         for j in instance.agents:
             if j != i:

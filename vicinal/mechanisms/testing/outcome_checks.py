@@ -146,7 +146,7 @@ def check_spread_method(instance: Instance) -> Finding:
             for i in instance.agents:
                 asked: set[AgentId] = set()
                 spreads.append(_probe_spread(instance, i, sender, amount, asked))
-                for stranger in sorted(asked - {OWN, *instance.hears[i]}):
+                for stranger in sorted(asked - {OWN, *instance.in_neighbours[i]}):
                     worst.count(f"{i} asks for the spread of {stranger!r}, which is not its in-neighbour")
             totals.append(max(spreads))
         if not totals[0] > 0:

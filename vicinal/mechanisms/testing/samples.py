@@ -50,9 +50,11 @@ def complete(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
     return graph((i, j) for i in range(agents) for j in range(i))
 
 
-def routes(hears: InNeighbourMap) -> Mapping[AgentId, Routes]:
+def routes(in_neighbours: InNeighbourMap) -> Mapping[AgentId, Routes]:
     """Run graph discovery, and return each agent's distances and next hops."""
-    results: Mapping[AgentId, Routes] = lockstep.run({i: survey(i) for i in hears}, hears).results
+    results: Mapping[AgentId, Routes] = lockstep.run(
+        {i: survey(i) for i in in_neighbours}, in_neighbours
+    ).results
     return results
 
 

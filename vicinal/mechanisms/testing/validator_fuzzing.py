@@ -37,12 +37,12 @@ REPLACEMENT_VALUES: tuple[Any, ...] = (
 )
 
 
-def check_validators_never_raise(parts: Mapping[AgentId, AgentConfig]) -> Finding:
+def check_validators_never_raise(configs: Mapping[AgentId, AgentConfig]) -> Finding:
     """Check that no message validator (``accepts``) raises an exception on malformed input. Such an exception
     would let a neighbour crash an agent with a single message.
     """
     worst = WorstCase()
-    for location, accepts, body, src in _collect_sample_messages(parts):
+    for location, accepts, body, src in _collect_sample_messages(configs):
         for mutated in mutate_message(body):
             try:
                 bool(accepts(mutated, src))
@@ -66,7 +66,7 @@ def _collect_sample_messages(
             for j in in_neighbours[i]:
                 incoming = (
                     (say.accepts, outgoing.says[j].body),
-                    (say.accepts_told, outgoing.says[j].to.get(i)),
+                    (say.accepts_direct, outgoing.says[j].to.get(i)),
                 )
                 for is_direct, (accepts, body) in enumerate(incoming):
                     if (

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def create_agent_grant(run: str, config: AgentConfig) -> access.Grant:
     """Return the permissions of an agent that has its own connection."""
     one_way = has_async_agents(config.rules)
-    return access.agent_grant(run, config.agent, config.hears, config.heard_by, one_way=one_way)
+    return access.agent_grant(run, config.agent, config.in_neighbours, config.out_neighbours, one_way=one_way)
 
 
 def create_host_grant(run: str, name: str, configs: Sequence[AgentConfig]) -> access.Grant:

@@ -42,7 +42,7 @@ class ReportCollector(ProgressLog):
     """Collector of the progress, results, errors and connection statuses that agents publish on the broker.
 
     Args:
-        parts: agent -> its expected configuration.
+        configs: agent -> its expected configuration.
         progress: called with (agent, progress report).
         warn: called with non-fatal warnings.
         changed: called when the last result arrives or the run fails.
@@ -61,24 +61,24 @@ class ReportCollector(ProgressLog):
 
     def __init__(
         self,
-        parts: Mapping[str, AgentConfig],
+        configs: Mapping[str, AgentConfig],
         progress: Callable[[str, dict[str, Any]], None],
         warn: Callable[[str], None],
         changed: Callable[[], None],
         hosts: Collection[str] = (),
     ) -> None:
         super().__init__(progress, warn)
-        self.run = next(iter(parts.values())).run
+        self.run = next(iter(configs.values())).run
         self._incarnations = dict[str, int]()
         self._results: dict[str, dict[str, Any]] = {}
         self.failure: RunFailed | None = None
         self.rejected: Counter[str] = Counter()
-        self._digests = {agent: config.digest() for agent, config in parts.items()}
+        self._digests = {agent: config.digest() for agent, config in configs.items()}
         self._down: dict[str, float] = {}  # agent -> the monotonic time at which its connection was lost
         self._stopped: dict[str, float] = {}  # agent -> the monotonic time at which a signal ended it
         self.absences: AbsenceLog | None = None
         self.on_last_will: Callable[[str], None] = lambda name: None
-        first = next(iter(parts.values()))
+        first = next(iter(configs.values()))
         self._async_rules = first.rules if has_async_agents(first.rules) else None
         self._keeps_arrays = keeps_arrays(first.rules)
         self._may_rejoin = first.rejoins
@@ -89,7 +89,7 @@ class ReportCollector(ProgressLog):
         self._changed = changed
         self._hosts = hosts
         self.starts: dict[str, str] = {}
-        self.unstarted_agents = set(parts)
+        self.unstarted_agents = set(configs)
         self.all_started = asyncio.Event()
         self.interruptions.rules = first.rules
 

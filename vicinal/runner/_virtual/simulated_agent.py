@@ -56,7 +56,7 @@ class SimulatedProcess:
         self._wakes_at = math.inf
         # This is true while the agent waits for the simulated CPU in order to run its expired timers.
         self._waits = False
-        config = world.parts[name]
+        config = world.configs[name]
         self._is_asynchronous = config.free
         self.agent = world.make_agent(
             config,

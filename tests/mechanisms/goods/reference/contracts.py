@@ -60,7 +60,10 @@ def messages(literal: Literal, m: tuple[Array, ...]) -> dict[str, Array]:
 
 
 def compare(
-    literal: Literal, contracts: Mapping[str, Any], hears: Mapping[str, Sequence[str]], m: tuple[Array, ...]
+    literal: Literal,
+    contracts: Mapping[str, Any],
+    in_neighbours: Mapping[str, Sequence[str]],
+    m: tuple[Array, ...],
 ) -> None:
     """Assert that vicinal and the reference implementation ``literal`` give the same best responses and
     outcomes.
@@ -75,7 +78,7 @@ def compare(
     size = max(1.0, game.largest(m), game.largest(reply), float(np.abs(x).max()))
     for i, me in enumerate(sorted(contracts)):
         contract = contracts[me]
-        view = contract.view({j: said[j] for j in hears[me]})
+        view = contract.view({j: said[j] for j in in_neighbours[me]})
         got, outcome = contract.best_response(view), contract.outcome(said[me], view)
         expected = game.message(literal, reply, i)
         assert got.shape == expected.shape

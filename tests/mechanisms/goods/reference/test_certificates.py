@@ -64,40 +64,48 @@ def test_the_procedure_of_the_proof_is_that_of_section_4(name, kind):
 
 
 def build(kind, certificate):
-    def make(hears, utilities):
-        routes, goods = samples.routes(hears), next(iter(utilities.values())).goods
+    def make(in_neighbours, utilities):
+        routes, goods = samples.routes(in_neighbours), next(iter(utilities.values())).goods
         xi, delta = certificate.xi, certificate.delta
         if kind == "private":
             c = [5.0, -3.0][:goods]
-            return {i: PrivateGoods(routes[i], hears[i], u, c, xi, delta) for i, u in utilities.items()}
-        return {i: PublicGoods(routes[i], hears[i], u, goods, xi, delta) for i, u in utilities.items()}
+            return {
+                i: PrivateGoods(routes[i], in_neighbours[i], u, c, xi, delta) for i, u in utilities.items()
+            }
+        return {
+            i: PublicGoods(routes[i], in_neighbours[i], u, goods, xi, delta) for i, u in utilities.items()
+        }
 
     return make
 
 
 UTILITIES = {
-    "quadratic": lambda hears: samples.quadratics(hears, 2, eta=5.0),
-    "bent": lambda hears: samples.sample_log_cosh_utilities(hears, 2),
-    "woven": lambda hears: samples.sample_coupled_quadratics(hears, eta=1.4),
+    "quadratic": lambda in_neighbours: samples.quadratics(in_neighbours, 2, eta=5.0),
+    "bent": lambda in_neighbours: samples.sample_log_cosh_utilities(in_neighbours, 2),
+    "woven": lambda in_neighbours: samples.sample_coupled_quadratics(in_neighbours, eta=1.4),
 }
 
 
 @pytest.mark.extended(but=["one-way-private-woven", "one-way-public-quadratic"])
 @pytest.mark.parametrize("utilities", UTILITIES)
 @pytest.mark.parametrize("kind", ["private", "public"])
-@pytest.mark.parametrize("hears", [samples.binary_tree(5), samples.one_way_ring(4)], ids=["tree", "one-way"])
-def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind, utilities):
-    drawn = UTILITIES[utilities](hears)
-    if utilities == "woven" and len(hears) < 5:
+@pytest.mark.parametrize(
+    "in_neighbours", [samples.binary_tree(5), samples.one_way_ring(4)], ids=["tree", "one-way"]
+)
+def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(in_neighbours, kind, utilities):
+    drawn = UTILITIES[utilities](in_neighbours)
+    if utilities == "woven" and len(in_neighbours) < 5:
         # Use utilities with similar curvatures on small networks. With N agents, the contraction bound
         # requires highest curvature / lowest curvature < N - 1.
-        drawn = samples.sample_coupled_quadratics(hears, eta=1.2)
-    routes = samples.routes(hears)
+        drawn = samples.sample_coupled_quadratics(in_neighbours, eta=1.2)
+    routes = samples.routes(in_neighbours)
     rules = {"mechanism": f"{kind}-goods", "eta": 6.0, "parameters": "tuned", "unguaranteed": False}
-    certificate = compute_parameters_centrally([(routes[i], drawn[i]) for i in sorted(hears)], rules)
+    certificate = compute_parameters_centrally([(routes[i], drawn[i]) for i in sorted(in_neighbours)], rules)
     claim = Contraction(certificate.bound, block=utilities == "woven")
     others = set(CONTRACT_CHECKS) - {"well formed", "contraction"}
-    report = check_mechanism(build(kind, certificate), hears, drawn, contraction=claim, without=others)
+    report = check_mechanism(
+        build(kind, certificate), in_neighbours, drawn, contraction=claim, without=others
+    )
     report.raise_if_broken()
     # The measured contraction factor must equal its bound. The bound here is the damping factor xi, and each
     # agent scales the demands that it forwards by exactly xi.

@@ -124,9 +124,9 @@ def instance(request):
 
 @pytest.mark.extended(but=["plain-random-quadratic"])
 def test_contracts_match_the_reference_implementation(instance):
-    _, hears, literal, mine, _ = instance
+    _, in_neighbours, literal, mine, _ = instance
     for seed in range(2):
-        contracts.compare(literal, mine, hears, literal.random(np.random.default_rng(seed), 20.0))
+        contracts.compare(literal, mine, in_neighbours, literal.random(np.random.default_rng(seed), 20.0))
 
 
 def test_weights_price_scale_and_bound_are_those_of_the_literal_choice(instance):
@@ -144,10 +144,10 @@ def test_weights_price_scale_and_bound_are_those_of_the_literal_choice(instance)
         assert mine.limit < 1 or L >= 1
 
 
-def residual_of(mine, hears, said):
+def residual_of(mine, in_neighbours, said):
     result = 0.0
     for me, contract in mine.items():
-        view = contract.view({j: said[j] for j in hears[me]})
+        view = contract.view({j: said[j] for j in in_neighbours[me]})
         result = max(result, contract.residual(contract.best_response(view), said[me], view))
     return result
 
@@ -166,7 +166,7 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
 
     Combined, they must equal the weighted norm of the difference between all best responses and all messages.
     """
-    _, hears, literal, mine, _ = instance
+    _, in_neighbours, literal, mine, _ = instance
     weights = norm_weights(literal, 1.0)
     for seed in range(3):
         m = literal.random(np.random.default_rng(seed), 10.0)
@@ -174,7 +174,7 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
             (np.abs(a - b)[:, 0] / w).max()
             for a, b, w in zip(literal.best_response(m), m, weights, strict=True)
         ]
-        got = residual_of(mine, hears, contracts.messages(literal, m))
+        got = residual_of(mine, in_neighbours, contracts.messages(literal, m))
         assert got == pytest.approx(unit(literal) * max(off), rel=1e-11)
 
 
@@ -185,7 +185,7 @@ def test_residual_bounds_the_allocation_error(instance):
     The allocation error must be at most ``amplification`` times that distance (the residual). The test uses
     30 random message profiles and, for quadratic utilities, the profile with the largest error per residual.
     """
-    _, hears, literal, mine, agreed = instance
+    _, in_neighbours, literal, mine, agreed = instance
     x, _, nash = solution(literal)
     factor = next(iter(agreed.values())).amplification
     rng = np.random.default_rng(5)
@@ -196,7 +196,7 @@ def test_residual_bounds_the_allocation_error(instance):
             for j, part in enumerate(nash)
         )
         off = np.abs(literal.allocation(m) - x).max()
-        assert off <= factor * residual_of(mine, hears, contracts.messages(literal, m)) * (1 + 1e-9)
+        assert off <= factor * residual_of(mine, in_neighbours, contracts.messages(literal, m)) * (1 + 1e-9)
     if isinstance(literal.v, Quadratics):
         # Compute the worst ratio of allocation error to residual (best response minus message). Let X and J
         # be the Jacobians of the allocation and the best response. A message error e gives the allocation
@@ -247,8 +247,8 @@ def conformance_arguments(graph, v, kind):
         claim = Contraction(L ** (1 / D), weights)
     goods = v.s.shape[1]
     return {
-        "build": lambda hears, utilities: pair(graph, v, kind)[1],
-        "hears": {i: tuple(near) for i, near in hears_of(graph).items()},
+        "build": lambda in_neighbours, utilities: pair(graph, v, kind)[1],
+        "in_neighbours": {i: tuple(near) for i, near in hears_of(graph).items()},
         "utilities": {contracts.name(i): contracts.SingleAgentUtility(v, i) for i in range(len(graph))},
         "problem": Common(goods) if kind == "anchored public" else Shares(literal.c.tolist()),
         "contraction": claim,

@@ -48,13 +48,13 @@ def v(request, net):
 
 def compare(literal, make, seed):
     net = literal.net
-    hears = {contracts.name(i): tuple(map(contracts.name, net.near[i])) for i in range(net.size)}
-    routes = samples.routes(hears)
+    in_neighbours = {contracts.name(i): tuple(map(contracts.name, net.near[i])) for i in range(net.size)}
+    routes = samples.routes(in_neighbours)
     mine = {
-        i: make(routes[i], hears[i], contracts.SingleAgentUtility(literal.v, k))
-        for k, i in enumerate(sorted(hears))
+        i: make(routes[i], in_neighbours[i], contracts.SingleAgentUtility(literal.v, k))
+        for k, i in enumerate(sorted(in_neighbours))
     }
-    contracts.compare(literal, mine, hears, literal.random(np.random.default_rng(seed), 20.0))
+    contracts.compare(literal, mine, in_neighbours, literal.random(np.random.default_rng(seed), 20.0))
 
 
 @pytest.mark.parametrize("seed", range(2))

@@ -41,7 +41,7 @@ SMALL = GoodsCase("public-goods", "tree", "exponential", 3, agents=7)
 def test_scenarios_draw_the_instances_of_the_table(mechanism, graph, seed):
     loaded = GoodsCase(mechanism, graph, "cournot", seed).scenario()
     v = thesis(31, seed)
-    drawn = [loaded.utilities[i] for i in loaded.agents]
+    drawn = [loaded.private[i] for i in loaded.agents]
     np.testing.assert_array_equal([2 * u["theta"][0] for u in drawn], v.H[:, 0, 0])
     np.testing.assert_array_equal([u["sigma"][0] for u in drawn], v.s[:, 0])
     expected = binary_tree(31) if graph == "tree" else erdos_renyi(31, 0.3, seed)
@@ -49,7 +49,7 @@ def test_scenarios_draw_the_instances_of_the_table(mechanism, graph, seed):
     assert {frozenset((index[a], index[b])) for a, b in loaded.graph.edges} == set(
         map(frozenset, expected.edges)
     )
-    assert loaded.contract().get("capacities", [0.0]) == [0.0]
+    assert loaded.rules.get("capacities", [0.0]) == [0.0]
 
 
 @pytest.mark.extended("takes over a quarter of a second")

@@ -184,7 +184,7 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
     # Flood the star's central agent with malformed messages, using the credentials of one of its neighbours.
     hub, neighbour = "a00", "a01"
     # Use enough rounds that the run outlasts the flood.
-    parts = {i: replace(p, contract={"rounds": 10**8}) for i, p in loaded.parts("flood").items()}
+    configs = {i: replace(p, rules={"rounds": 10**8}) for i, p in loaded.parts("flood").items()}
     sent = [0]
     # The central agent's progress reports, as (round, number of malformed messages, memory use in MiB).
     heard: list[tuple[int, int, float]] = []
@@ -197,7 +197,7 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
     settings = broker_run.LaunchSettings(
         None, None, tmp_path, watch, pytest.fail, protocol="benchmarks.exchange:exchange"
     )
-    playing = asyncio.create_task(broker_run.run_processes(loaded, parts, "flood", settings))
+    playing = asyncio.create_task(broker_run.run_processes(loaded, configs, "flood", settings))
     async with asyncio.timeout(100), cancel_on_exit(playing):
 
         async def until(condition: Callable[[], bool]) -> None:

@@ -69,7 +69,7 @@ async def test_agents_report_a_full_disk_and_the_result_is_the_same(spy, tmp_pat
     kill = events({"kind": "crash", "at": 50, "agents": ["a01", "a02"], "down": 0.1})
     loaded = load_scenario("ring-12", [*PLAIN, *BACK, SLOWLY, kill])
     parts = {
-        i: replace(part, contract={**part.contract, "room": room}) for i, part in loaded.parts("full").items()
+        i: replace(config, rules={**config.rules, "room": room}) for i, config in loaded.parts("full").items()
     }
     warnings: list[str] = []
     settings = broker_run.LaunchSettings(

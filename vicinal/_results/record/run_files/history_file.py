@@ -34,7 +34,7 @@ def read_history_if_kept(loaded: LoadedScenario, run_reports: RunReports) -> Com
     """Return the history of a run of async agents, or None. Simulations and containers write no file."""
     if run_reports.mode != "processes" or run_reports.run_dir is None:
         return None
-    directory, is_kept = Path(run_reports.run_dir), loaded.contract().get("history")
+    directory, is_kept = Path(run_reports.run_dir), loaded.rules.get("history")
     if is_kept is None:  # the run has decided by its conditions, and earlier versions kept none
         is_kept = (directory / HISTORY_FILE).exists()
     return read_history(directory) if is_kept else None

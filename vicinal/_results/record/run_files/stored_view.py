@@ -41,14 +41,14 @@ _MAX_TARGET_AGENTS = 2000
 def initial_view(loaded: LoadedScenario) -> dict[str, object]:
     """Return the entries of ``view.json`` that are known before the run starts, such as rules and labels."""
     mechanism = loaded.family
-    rules = loaded.contract()
+    rules = loaded.rules
     base = loaded.spec.mechanism.name
     if ":" in base:
         base = plugins.find_registered_base(mechanism) or ""
     view = {
         "format": FORMAT,
         "rules": rules,
-        "private": loaded.utilities,
+        "private": loaded.private,
         "legend": loaded.environment.legend(loaded.game()),
         "name": mechanism.name,
         "base": base,
@@ -260,7 +260,8 @@ class StoredScenario(LoadedScenario):
     def _placeholder_mechanism(self) -> Mechanism:
         return self._mechanism
 
-    def contract(self) -> dict[str, object]:
+    @property
+    def rules(self) -> dict[str, object]:
         return self._rules
 
     def resolved(self) -> dict[str, object]:

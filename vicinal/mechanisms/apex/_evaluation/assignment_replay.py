@@ -44,20 +44,20 @@ class AssignmentReplay:
 
     Args:
         rules: the public rules.
-        own: each agent's private input.
+        private: each agent's private input.
         bids: each agent's bids, in units of 1 / UNIT tokens.
     """
 
     def __init__(
         self,
         rules: ApexRules,
-        own: Mapping[str, ApexInput],
+        private: Mapping[str, ApexInput],
         bids: Mapping[str, Sequence[int]],
     ) -> None:
-        self.agents = sorted(own)
-        first = own[self.agents[0]]
+        self.agents = sorted(private)
+        first = private[self.agents[0]]
         self._item_names = first.get("names") or [str(k + 1) for k in range(len(first["scores"]))]
-        self._preferences = tuple(normalised_preferences(i, own[i]) for i in self.agents)
+        self._preferences = tuple(normalised_preferences(i, private[i]) for i in self.agents)
         self.two_sided = matching_sides(first) is not None
         self.terms = derive_bidding_parameters(rules, two_sided=self.two_sided)
         self._shares = [budget_share(rules, i) for i in self.agents]
@@ -327,9 +327,9 @@ class RegularisedReplay(AssignmentReplay):
 
 
 def replay_assignment(
-    rules: ApexRules, own: Mapping[str, ApexInput], bids: Mapping[str, Sequence[int]]
+    rules: ApexRules, private: Mapping[str, ApexInput], bids: Mapping[str, Sequence[int]]
 ) -> AssignmentReplay:
     """Replay a finished allocation or matching from its bids. Use the regulariser if the rules specify
     one.
     """
-    return (RegularisedReplay if regulariser_settings(rules) else AssignmentReplay)(rules, own, bids)
+    return (RegularisedReplay if regulariser_settings(rules) else AssignmentReplay)(rules, private, bids)

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 
-def list_stated_scores(own: ApexInput) -> list[float]:
+def list_stated_scores(private: ApexInput) -> list[float]:
     """Return an agent's score for each outcome. In a matching, the last one is for staying unmatched."""
-    alone = [own.get("alone", min(own["scores"]))] if "sides" in own else []
-    return [float(score) for score in (*own["scores"], *alone)]
+    alone = [private.get("alone", min(private["scores"]))] if "sides" in private else []
+    return [float(score) for score in (*private["scores"], *alone)]
 
 
 def list_contradictions(
@@ -51,16 +51,16 @@ def list_contradictions(
         yield f"the outcome that agent {agent} has drawn is forbidden, or conflicts with the others' outcomes"
 
 
-def _list_outcomes(own: ApexInput, entries: int) -> list[int]:
+def _list_outcomes(private: ApexInput, entries: int) -> list[int]:
     """Return the index in ``list_stated_scores`` for each entry of an agent's lottery."""
     # A matching's lottery may end with several chances of staying unmatched.
-    return [min(k, len(own["scores"])) for k in range(entries)]
+    return [min(k, len(private["scores"])) for k in range(entries)]
 
 
-def _scale_scores(own: ApexInput) -> tuple[Vector, float]:
+def _scale_scores(private: ApexInput) -> tuple[Vector, float]:
     """Return the scores scaled to run from 0 to 1, and the error that such a utility may have."""
-    scores = np.array(list_stated_scores(own)) / 2.0  # the difference of two halves cannot overflow
-    if ignored := own.get("ignored"):
+    scores = np.array(list_stated_scores(private)) / 2.0  # the difference of two halves cannot overflow
+    if ignored := private.get("ignored"):
         scores[ignored] = np.delete(scores, ignored).min()
     lowest, highest = scores.min(), scores.max()
     span = (highest - lowest) or np.inf  # equal scores all have the utility 0

@@ -38,22 +38,22 @@ class VotingReplay:
 
     Args:
         rules: the public rules.
-        own: each agent's private input.
+        private: each agent's private input.
         bids: each agent's bid in every round, in units of 1 / UNIT tokens.
     """
 
     def __init__(
         self,
         rules: ApexRules,
-        own: Mapping[str, ApexInput],
+        private: Mapping[str, ApexInput],
         bids: Mapping[str, Sequence[int]],
     ) -> None:
-        self.agents = sorted(own)
+        self.agents = sorted(private)
         self._index = {agent: k for k, agent in enumerate(self.agents)}
-        self.terms, self.beta = derive_voting_parameters(rules, len(own))
+        self.terms, self.beta = derive_voting_parameters(rules, len(private))
         self._betas = BetaSchedule.from_rules(rules, self.beta).over(range(self.terms.rounds))
         self._rules, self.certified = rescale_token_amounts(rules), self.terms.rounds
-        self._rows = np.array([candidate_utilities(own[i]) for i in self.agents], np.int64)
+        self._rows = np.array([candidate_utilities(private[i]) for i in self.agents], np.int64)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         # This product is exact, because all values are integers below 2^63.
         totals = self._bids.T @ self._rows
@@ -64,8 +64,8 @@ class VotingReplay:
         exponents = totals / float(UNIT) ** 2 / betas[:, None]
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
-        excluded = own[self.agents[0]].get("excluded", ())
-        self._candidates = list_candidates(own[self.agents[0]])
+        excluded = private[self.agents[0]].get("excluded", ())
+        self._candidates = list_candidates(private[self.agents[0]])
         self._mean: Vector = np.array(include_excluded(self.lotteries.mean(axis=0).tolist(), excluded))
 
     @property

@@ -76,15 +76,15 @@ def _sample_integer_scores(rng: random.Random, count: int) -> list[float]:
 
 
 def check_simulated_results(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, ApexResult], records: MeasurementRounds
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, ApexResult], records: MeasurementRounds
 ) -> Iterator[str]:
     """Check the results of a simulated run. Yield an error message if the agents miscounted the group, if
     their outcomes differ, or if a check other than ``tally`` fails.
     """
     first = next(iter(results.values()))
-    if first.agents != len(parts):
-        yield f"N = {first.agents}, expected {len(parts)}"
-    shared = typed_rules(next(iter(parts.values())).rules)["mechanism"] == "apex-voting"
+    if first.agents != len(configs):
+        yield f"N = {first.agents}, expected {len(configs)}"
+    shared = typed_rules(next(iter(configs.values())).rules)["mechanism"] == "apex-voting"
     for name in ("mark", "beta", "play_rounds", *(("drawn", "allocation") if shared else ())):
         if len(values := {getattr(result, name) for result in results.values()}) > 1:
             yield f"agents differ in {name}: {sorted(values)}"
@@ -92,7 +92,9 @@ def check_simulated_results(
         yield f"an alarm although all agents were honest: {first.alarm}"
     # The instances test the protocol with a few rounds of arbitrary bidding rules. Those may invert a tally
     # although every agent worked correctly.
-    yield from (x for x in find_failed_checks(parts, results, records) if not x.startswith(f"{TALLY_CHECK}:"))
+    yield from (
+        x for x in find_failed_checks(configs, results, records) if not x.startswith(f"{TALLY_CHECK}:")
+    )
 
 
 VOTING_WORKLOAD = Workload(_sample_vote, check_simulated_results)

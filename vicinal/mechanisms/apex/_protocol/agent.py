@@ -65,7 +65,7 @@ class ApexSteps[Known](Protocol):
     time it starts or restarts.
     """
 
-    part: AgentConfig
+    config: AgentConfig
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Known]:
         """Exchange the data needed before the first bid, and return it as plain values."""
@@ -89,7 +89,7 @@ def run_apex_agent[Known](
         ComponentTooSmall: if the agent is alone in its component.
     """
     if resume is None:
-        tree = yield from tree_sum(decision.part.agent, ())
+        tree = yield from tree_sum(decision.config.agent, ())
         if tree.agents < 2:
             raise ComponentTooSmall("no other agent is left in its component; a decision needs 2 agents")
         exchanged, bidding_snapshot = (yield from decision.set_up(tree)), None

@@ -85,18 +85,18 @@ def derive_bidding_parameters(
     )
 
 
-def matching_sides(own: ApexInput) -> tuple[tuple[str, ...], ...] | None:
+def matching_sides(private: ApexInput) -> tuple[tuple[str, ...], ...] | None:
     """Return the ids on the two sides of a matching, which are public; None for item allocation."""
-    return tuple(map(tuple, own["sides"])) if "sides" in own else None
+    return tuple(map(tuple, private["sides"])) if "sides" in private else None
 
 
-def serialise_public_parameters(rules: ApexRules, own: ApexInput) -> str:
+def serialise_public_parameters(rules: ApexRules, private: ApexInput) -> str:
     """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement.
 
     The hash also seeds the draw. So it leaves out ``agent_order``, which must matter only in a tie.
     """
     hashed = {key: value for key, value in rescale_token_amounts(rules).items() if key != "agent_order"}
-    public = {key: value for key, value in own.items() if key in PUBLIC_INPUT_KEYS}
+    public = {key: value for key, value in private.items() if key in PUBLIC_INPUT_KEYS}
     return _serialise(json.dumps(hashed, sort_keys=True), public)
 
 
@@ -131,13 +131,13 @@ def build_market(
     )
 
 
-def normalised_preferences(agent: str, own: ApexInput) -> AgentPreferences:
+def normalised_preferences(agent: str, private: ApexInput) -> AgentPreferences:
     """Return the normalised preferences that an agent broadcasts."""
-    sides, scores = matching_sides(own), list_counted_scores(own)
+    sides, scores = matching_sides(private), list_counted_scores(private)
     if sides is None:
         return agent, 0, normalise_scores(scores)
     # By default, staying unmatched is as good as the least liked partner.
-    return agent, int(agent in sides[1]), normalise_scores([*scores, own.get("alone", min(scores))])
+    return agent, int(agent in sides[1]), normalise_scores([*scores, private.get("alone", min(scores))])
 
 
 def regulariser_settings(rules: ApexRules) -> tuple[str, BetaSchedule] | None:
@@ -163,10 +163,10 @@ def select_certificate_rounds(rules: ApexRules, size: int) -> list[int]:
 class AssignmentSteps:
     """The APEX protocol steps (``agent.ApexSteps``) for items and partners."""
 
-    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
-        self.part = part
-        self._rules, self._private = typed_rules(part.rules), typed_input(part.private)
-        agent, side, true = normalised_preferences(part.agent, self._private)
+    def __init__(self, config: AgentConfig, strategy: ApexStrategy | None = None) -> None:
+        self.config = config
+        self._rules, self._private = typed_rules(config.rules), typed_input(config.private)
+        agent, side, true = normalised_preferences(config.agent, self._private)
         self._true = true
         self._reported_preferences = (agent, side, true if strategy is None else strategy.report(true))
         self._bid_deviation = () if strategy is None else (strategy.price,)
@@ -181,7 +181,7 @@ class AssignmentSteps:
         reporter = PreferenceReporter(self._reported_preferences, width)
         public_parameters = serialise_public_parameters(self._rules, self._private)
         wave_totals = yield from aggregate_rounds(
-            self.part.agent, tree, timetable, public_parameters, reporter, {}, kind="apex-wishes"
+            self.config.agent, tree, timetable, public_parameters, reporter, {}, kind="apex-wishes"
         )
         return wave_totals.totals[0], wave_totals.mark, wave_totals.alarm
 
@@ -190,14 +190,14 @@ class AssignmentSteps:
         rules = self._rules
         sides = self._sides
         parameters = self.terms = derive_bidding_parameters(
-            rules, two_sided=sides is not None, agent=self.part.agent
+            rules, two_sided=sides is not None, agent=self.config.agent
         )
         self.market = build_market(rules, self._private, wishes)
-        true = self.market.utilities(self.part.agent)
+        true = self.market.utilities(self.config.agent)
         if (
             self._reported_preferences[2] != self._true
         ):  # a misreporting agent evaluates outcomes by its true utilities
-            true = self.market.utilities_in_matrix_order(self.part.agent, self._true)
+            true = self.market.utilities_in_matrix_order(self.config.agent, self._true)
         self._true_utilities = true / UNIT
         token_budget = TokenBudget(
             parameters,
@@ -208,7 +208,7 @@ class AssignmentSteps:
         )
         self.kept = select_certificate_rounds(rules, self.market.size)
         arguments = (
-            self.part.agent,
+            self.config.agent,
             self.market,
             self._true_utilities,
             token_budget,
@@ -232,7 +232,7 @@ class AssignmentSteps:
         constants = {"N": float(tree.agents), "diameter": float(tree.diameter)}
         timetable = BiddingTimetable(parameters.rounds, parameters.lag, tree.depth, parameters.warm_up_rounds)
         return aggregate_rounds(
-            self.part.agent, tree, timetable, running_hash, bidder, constants, resume, alarm
+            self.config.agent, tree, timetable, running_hash, bidder, constants, resume, alarm
         )
 
     def build_result(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
@@ -272,11 +272,11 @@ class AssignmentSteps:
 
 @vectorised("vicinal.mechanisms.apex._protocol.vectorised_assignment")
 def placing(
-    part: AgentConfig, resume: ApexSnapshot[Exchanged] | None = None, strategy: ApexStrategy | None = None
+    config: AgentConfig, resume: ApexSnapshot[Exchanged] | None = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
     """Return one agent's protocol for all bidding rounds of an item allocation or matching.
 
     Raises:
         ValueError: if the bidding rule is invalid.
     """
-    return run_apex_agent(AssignmentSteps(part, strategy), resume)
+    return run_apex_agent(AssignmentSteps(config, strategy), resume)

@@ -228,7 +228,7 @@ def aggregate_rounds(
             to=to,
             kind=kind,
             accepts=partial(_is_valid_broadcast, schedule, step, tree, player),
-            accepts_told=partial(_is_valid_child_aggregate, schedule, step, tree, player),
+            accepts_direct=partial(_is_valid_child_aggregate, schedule, step, tree, player),
             record=measurements or None,
             snapshot=snapshot,
         )

@@ -183,10 +183,10 @@ class Voter:
 class VotingSteps:
     """The APEX protocol steps (``agent.ApexSteps``) for voting."""
 
-    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
-        self.part = part
-        self._true = candidate_utilities(typed_input(part.private))
-        self._excluded = typed_input(part.private).get("excluded", ())
+    def __init__(self, config: AgentConfig, strategy: ApexStrategy | None = None) -> None:
+        self.config = config
+        self._true = candidate_utilities(typed_input(config.private))
+        self._excluded = typed_input(config.private).get("excluded", ())
         self._row = self._true if strategy is None else strategy.report(self._true)
         self._bid_deviation = () if strategy is None else (strategy.price,)
 
@@ -199,8 +199,8 @@ class VotingSteps:
         self, tree: ConvergecastResult, known: None, resume: AggregationSnapshot | None
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
-        rules = typed_rules(self.part.contract)
-        parameters, beta = derive_voting_parameters(rules, tree.agents, self.part.agent)
+        rules = typed_rules(self.config.rules)
+        parameters, beta = derive_voting_parameters(rules, tree.agents, self.config.agent)
         self._parameters = parameters
         self._betas = BetaSchedule.from_rules(rules, beta)
         # A bid costs most at the lowest weight, so that weight bounds the charges of all rounds.
@@ -212,13 +212,13 @@ class VotingSteps:
         timetable = BiddingTimetable(parameters.rounds, parameters.lag, tree.depth, parameters.warm_up_rounds)
         public_parameters = json.dumps(rescale_token_amounts(rules), sort_keys=True)
         return aggregate_rounds(
-            self.part.agent, tree, timetable, public_parameters, voter, constants, resume, is_packed=True
+            self.config.agent, tree, timetable, public_parameters, voter, constants, resume, is_packed=True
         )
 
     def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
-        rules, token_budget = typed_rules(self.part.rules), self._token_budget
-        build = make_result_builder(rules, tree, summed, self._excluded, self.part.agent)
+        rules, token_budget = typed_rules(self.config.rules), self._token_budget
+        build = make_result_builder(rules, tree, summed, self._excluded, self.config.agent)
         realised_utility = math.fsum(token_budget.utilities)
         betas = self._betas.over(range(self._parameters.rounds))
         totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
@@ -299,11 +299,11 @@ def make_result_builder(
 
 @vectorised("vicinal.mechanisms.apex._protocol.vectorised_voting")
 def voting(
-    part: AgentConfig, resume: ApexSnapshot[None] | None = None, strategy: ApexStrategy | None = None
+    config: AgentConfig, resume: ApexSnapshot[None] | None = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
     """Return one voter's protocol for all bidding rounds of a vote.
 
     Raises:
         ValueError: if the bidding rule is invalid or a sum could overflow.
     """
-    return run_apex_agent(VotingSteps(part, strategy), resume)
+    return run_apex_agent(VotingSteps(config, strategy), resume)

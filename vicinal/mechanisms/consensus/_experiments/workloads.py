@@ -80,64 +80,66 @@ def _sample_asynchronous(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, 
 
 
 def check_synchronous_results(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """Yield a violation if an exact result is wrong, or an average is outside the tolerance."""
-    rules = typed_rules(next(iter(parts.values())).rules)
+    rules = typed_rules(next(iter(configs.values())).rules)
     primitive = rules["primitive"]
-    columns = list(zip(*(typed_input(parts[i].private)["value"] for i in parts), strict=True))
-    values_by_agent = {i: results[i].value for i in parts}
+    columns = list(zip(*(typed_input(configs[i].private)["value"] for i in configs), strict=True))
+    values_by_agent = {i: results[i].value for i in configs}
     exact: tuple[float, ...] | None = None
     if primitive == "diameter":
-        exact = (float(graph_diameter(parts)),)
+        exact = (float(graph_diameter(configs)),)
     elif primitive in FINITE_ALGORITHMS and (reference := FINITE_ALGORITHMS[primitive].reference):
         exact = tuple(map(reference, columns))
     if exact is not None:
-        wrong = [i for i in parts if values_by_agent[i] != exact]
+        wrong = [i for i in configs if values_by_agent[i] != exact]
         if wrong:
             yield f"{primitive}: {wrong[0]} has {values_by_agent[wrong[0]]}, expected {exact} at every agent"
         return
-    yield from check_converged_estimates(parts, results)
+    yield from check_converged_estimates(configs, results)
 
 
 def check_asynchronous_results(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """Yield a message for each error in an asynchronous consensus run: wrong values, a wrong graph size or
     diameter, or agents that stopped in different rounds.
     """
-    yield from check_synchronous_results(parts, results, records)
+    yield from check_synchronous_results(configs, results, records)
     first = next(iter(results.values()))
     bypassed_edges = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
     neighbours = {
-        i: tuple(j for j in config.hears if {i, j} not in bypassed_edges) for i, config in parts.items()
+        i: tuple(j for j in config.in_neighbours if {i, j} not in bypassed_edges)
+        for i, config in configs.items()
     }
     if bypassed_edges:
-        parts = {
-            i: replace(config, hears=neighbours[i], heard_by=neighbours[i]) for i, config in parts.items()
+        configs = {
+            i: replace(config, in_neighbours=neighbours[i], out_neighbours=neighbours[i])
+            for i, config in configs.items()
         }
-    yield from find_wrong_counts(parts, first.agents, first.diameter)
+    yield from find_wrong_counts(configs, first.agents, first.diameter)
     if len({result.stopped for result in results.values()}) != 1:
         yield f"the agents stopped in rounds {sorted({r.stopped for r in results.values()})} of their rule"
 
 
 def check_converged_estimates(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]
 ) -> Iterator[str]:
     """Yield a violation if agents report convergence but their estimates are outside the tolerance."""
-    rules = typed_rules(next(iter(parts.values())).rules)
+    rules = typed_rules(next(iter(configs.values())).rules)
     primitive = rules["primitive"]
-    values = [typed_input(parts[i].private)["value"][0] for i in parts]
-    values_by_agent = {i: results[i].value for i in parts}
-    if len({results[i].satisfied for i in parts}) != 1:
+    values = [typed_input(configs[i].private)["value"][0] for i in configs]
+    values_by_agent = {i: results[i].value for i in configs}
+    if len({results[i].satisfied for i in configs}) != 1:
         yield f"{primitive}: only some agents had converged when they stopped"
-    if not all(results[i].satisfied for i in parts):
+    if not all(results[i].satisfied for i in configs):
         return  # The run hit max_rounds before converging, so there is no accuracy to check.
     estimates = [value[0] for value in values_by_agent.values() if value]
-    if len(estimates) != len(parts):
+    if len(estimates) != len(configs):
         yield f"{primitive}: converged without an estimate"
-    elif needs_array_averaging(rules, next(iter(parts.values())).private):
-        yield from _find_inaccurate_arrays(rules, parts, values_by_agent)
+    elif needs_array_averaging(rules, next(iter(configs.values())).private):
+        yield from _find_inaccurate_arrays(rules, configs, values_by_agent)
     elif primitive == "trimmed":
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
@@ -180,16 +182,16 @@ def _find_inaccurate_means(
         yield f"{primitive}: converged, but two estimates are {largest_gap:.3g} apart; tolerance {limit:g}"
 
 
-def check_mass_conservation(part: AgentConfig, say: Say) -> str | None:
+def check_mass_conservation(config: AgentConfig, say: Say) -> str | None:
     """Return an error message if an agent in ratio consensus has lost or gained mass, and otherwise None.
 
     Its numerator y, plus all that it sent, minus all that it received, must equal its input x. The same sum
     for its denominator z must equal 1.
     """
-    if typed_rules(part.rules)["primitive"] != "ratio" or say.snapshot is None:
+    if typed_rules(config.rules)["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
-    (x,) = centre_on_input_range(part, say.snapshot[0][0][2:]).utility["value"]
+    (x,) = centre_on_input_range(config, say.snapshot[0][0][2:]).private["value"]
     size = abs(x) + sum(abs(s) + abs(r) for _, s, _, r, _ in links)
     if abs(y + sum(s - r for _, s, _, r, _ in links) - x) > MASS_TOLERANCE * size:
         return f"y and its links do not add up to {x}"

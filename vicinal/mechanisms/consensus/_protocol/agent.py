@@ -13,7 +13,7 @@ __all__ = ["consensus", "run_asynchronous_consensus"]
 
 
 @vectorised("vicinal.mechanisms.consensus._protocol.vectorised")
-def consensus(part: AgentConfig, resume: object = None) -> Protocol:
+def consensus(config: AgentConfig, resume: object = None) -> Protocol:
     """Return the consensus protocol. It takes no snapshots, so a restarted agent replays its log.
 
     Raises:
@@ -21,4 +21,4 @@ def consensus(part: AgentConfig, resume: object = None) -> Protocol:
     """
     if resume is not None:
         raise ValueError("consensus takes no snapshots of its own; it is replayed from the start")
-    return synchronous_run.run_consensus(part)
+    return synchronous_run.run_consensus(config)

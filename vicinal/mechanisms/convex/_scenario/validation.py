@@ -119,7 +119,7 @@ def read_endowments(table: ScenarioTable, members: Collection[str]) -> dict[str,
     parts = {agent: table.values["endowments"].get(agent, 1.0) for agent in members}
     if not (total := math.fsum(parts.values())):
         raise table.error("endowments", "a positive part for at least one member")
-    return {agent: part / total for agent, part in parts.items()}
+    return {agent: config / total for agent, config in parts.items()}
 
 
 def check_device(table: ScenarioTable) -> None:

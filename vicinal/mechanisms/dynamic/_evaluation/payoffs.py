@@ -24,17 +24,17 @@ def game_and_players(game: Game) -> tuple[TypedGame, tuple[str, ...]]:
 
 
 def true_types_by_stage(
-    typed: TypedGame, own: Mapping[str, DynamicGameInput], actions: Sequence[ActionProfile]
+    typed: TypedGame, private: Mapping[str, DynamicGameInput], actions: Sequence[ActionProfile]
 ) -> list[ActionProfile]:
     """Return the true types of all players in every stage, and after the last stage."""
-    types = tuple(int(own[i]["type"]) for i in typed.agents)
+    types = tuple(int(private[i]["type"]) for i in typed.agents)
     types_by_stage = [types]
     for stage, profile in enumerate(actions):
         next_types = []
         for i, type_index, kernel in zip(typed.agents, types, typed.kernels, strict=True):
             pmf = None if kernel is None else kernel[profile][type_index]
             next_types.append(
-                type_index if pmf is None else sampling.sample_next_type(own[i]["secret"], stage, pmf)
+                type_index if pmf is None else sampling.sample_next_type(private[i]["secret"], stage, pmf)
             )
         types = tuple(next_types)
         types_by_stage.append(types)

@@ -98,6 +98,6 @@ def _pure_action(gamma: Array, action: int) -> Array:
     return pmf
 
 
-def acting(part: AgentConfig, resume: Any, strategy: Strategy) -> Generator[Say, Heard, DynamicGameResult]:
+def acting(config: AgentConfig, resume: Any, strategy: Strategy) -> Generator[Say, Heard, DynamicGameResult]:
     """Run the protocol for a deviating agent. A strategy without an ``act`` method plays honestly."""
-    return play(part, resume, getattr(strategy, "act", None))
+    return play(config, resume, getattr(strategy, "act", None))

@@ -62,53 +62,53 @@ class FairSharingResult:
 
 
 def sharing(
-    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
+    config: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
     """Run one agent: announce its type, then compute its share and tax from all agents' announced types.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         resume: always None, because the protocol is replayed from the start after a crash.
         strategy: chooses the reported type; None reports the truth.
     """
-    rules = fair_rules(part)
-    kind = _reported_type_index(part, strategy)
-    nudge = requested_nudge(strategy, int(fair_input(part)["kind"]), kind, rules.get("nudge", 0.0))
+    rules = fair_rules(config)
+    kind = _reported_type_index(config, strategy)
+    nudge = requested_nudge(strategy, int(fair_input(config)["kind"]), kind, rules.get("nudge", 0.0))
     solver = tax_table_solver(rules)
     known_routes = None
     table = tuple[float, ...]()
     if solver is not None:  # agree on the tax table before any agent reveals its type
-        known_routes = yield from survey(part.agent)
-        table = yield from agree_on_tax_table(part, known_routes, solver)
-    routes, reports = yield from commit_and_reveal_type(part, known_routes, kind, nudge)
+        known_routes = yield from survey(config.agent)
+        table = yield from agree_on_tax_table(config, known_routes, solver)
+    routes, reports = yield from commit_and_reveal_type(config, known_routes, kind, nudge)
     outcome = compute_shares_and_taxes(rules, reports.counts, table)
     rounds = (1 if solver is None else 3) * routes.diameter
     adjustment = (0.0, 0.0)
     if reports.nudges:
-        adjustment = _nudge_and_net_payment(part, reports, outcome, len(routes.agents))
+        adjustment = _nudge_and_net_payment(config, reports, outcome, len(routes.agents))
     elif solver is unique_taxes:
-        kinds, index = tuple(reports.kinds.values()), routes.agents.index(part.agent)
+        kinds, index = tuple(reports.kinds.values()), routes.agents.index(config.agent)
         adjustment = 0.0, table[unique_taxes.tax_index(len(outcome.shares), kinds, index)]
     return (
         yield from _confirm_and_build_result(
-            part, routes, kind, outcome, reports.counts, rounds, table, adjustment
+            config, routes, kind, outcome, reports.counts, rounds, table, adjustment
         )
     )
 
 
 def buying(
-    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
+    config: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
     """Run one household under peak-load pricing. The household buys the amount of electricity that is best
     for it at the supplier's price. That price depends on the number of households.
 
     No types are revealed. The arguments are those of ``sharing``.
     """
-    rules = fair_rules(part)
-    routes = yield from survey(part.agent)
-    kind, nobody = _reported_type_index(part, strategy), [0] * (len(rules["types"]) - 1)
+    rules = fair_rules(config)
+    routes = yield from survey(config.agent)
+    kind, nobody = _reported_type_index(config, strategy), [0] * (len(rules["types"]) - 1)
     outcome = posted_price_outcome(rules, (len(routes.agents), *nobody))
-    return (yield from _confirm_and_build_result(part, routes, kind, outcome, (), 0))
+    return (yield from _confirm_and_build_result(config, routes, kind, outcome, (), 0))
 
 
 def _nudge_and_net_payment(
@@ -130,7 +130,7 @@ def _nudge_and_net_payment(
 
 
 def agree_on_tax_table(
-    part: AgentConfig, routes: Routes, solver: TaxTableSolver
+    config: AgentConfig, routes: Routes, solver: TaxTableSolver
 ) -> Generator[Say, Heard, tuple[float, ...]]:
     """Agree on a table of taxes for all possible type reports. The agent with the smallest id computes the
     table, and all agents relay and verify it.
@@ -138,7 +138,7 @@ def agree_on_tax_table(
     Raises:
         InvalidTaxTable, ComponentTooSmall: at every agent in the same round.
     """
-    rules = fair_rules(part)
+    rules = fair_rules(config)
     if len(routes.agents) < 2:
         raise ComponentTooSmall("1 left in its component; redistributing taxes needs at least 2 agents")
     problem = build_sharing_problem(rules)
@@ -146,7 +146,7 @@ def agree_on_tax_table(
     agents = len(routes.agents)
     first, size = routes.agents[0], solver.table_size(len(problem.types), agents)
     table: tuple[float, ...] | None = (
-        solver.solve_tax_table(problem, common_prior, agents) if part.agent == first else None
+        solver.solve_tax_table(problem, common_prior, agents) if config.agent == first else None
     )
 
     accepts = optional(reals(size))

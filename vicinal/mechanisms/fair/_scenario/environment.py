@@ -98,13 +98,13 @@ class PrivateTypesEnvironment(Environment):
             for i, kind in zip(agents, kinds, strict=True)
         }
 
-    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+    def resolve(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's type listed explicitly."""
         section = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
         return {
             "environment": {
                 **section,
-                "values": {i: private_input["theta"] for i, private_input in own.items()},
+                "values": {i: private_input["theta"] for i, private_input in private.items()},
             }
         }
 
@@ -116,9 +116,9 @@ class PrivateTypesEnvironment(Environment):
         shares = fair_shares_by_type(problem, count_agents_by_type(game))
         return {i: [shares[private_input["kind"]]] for i, private_input in fair_inputs(game).items()}
 
-    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+    def value(self, private: PrivateInput, amounts: Sequence[float]) -> float:
         """Return what the agent's share is worth to an agent of its type."""
-        return value(own["valuation"], amounts[0], own["theta"])
+        return value(private["valuation"], amounts[0], private["theta"])
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
         """Return the sum of valuations less the cost of supply."""
@@ -127,9 +127,9 @@ class PrivateTypesEnvironment(Environment):
         supplied = math.fsum(x[0] for x in amounts.values())
         return super().welfare(game, amounts) - build_sharing_problem(fair_rules(game)).supply_cost(supplied)
 
-    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+    def describe_private_input(self, private: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's type, for display."""
-        return "[environment.values]  private: the type theta", {"theta": own["theta"]}
+        return "[environment.values]  private: the type theta", {"theta": private["theta"]}
 
 
 def public_parameters(environment: TypesSection) -> Rules:

@@ -122,22 +122,22 @@ def _sample_non_separable_utility(goods: int, rng: random.Random) -> PrivateInpu
 
 
 def find_run_problems(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Describe what is wrong with the agents' counts, or with the way in which they have stopped."""
     first = next(iter(results.values()))
-    yield from find_wrong_counts(parts, first.agents, first.diameter)
-    yield from find_stopping_problems(parts, results, records, first.diameter)
+    yield from find_wrong_counts(configs, first.agents, first.diameter)
+    yield from find_stopping_problems(configs, results, records, first.diameter)
 
 
 def find_stopping_problems(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
     results: Mapping[AgentId, AllocationResult],
     records: Records,
     hops: int,
 ) -> Iterator[str]:
     """Yield a message unless the agents have stopped together, and after converging or at their limit."""
-    config, first = next(iter(parts.values())), next(iter(results.values()))
+    config, first = next(iter(configs.values())), next(iter(results.values()))
     rules = goods_rules(config.rules)
     for field in ("agents", "diameter", "stopped" if config.free else "play_rounds"):
         if any(getattr(result, field) != getattr(first, field) for result in results.values()):

@@ -21,7 +21,7 @@ from vicinal.node.protocol.numbers import Matrix
 Snapshot = tuple[Matrix, Matrix, float, bool, int]
 
 
-def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
+def allocate_freely(config: AgentConfig, resume: Any = None) -> Protocol:
     """Find this agent's allocation, price and tax asynchronously, so that agents do not wait for each
     other during play.
 
@@ -30,7 +30,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     keep rounds.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         resume: a snapshot taken during play, or None.
 
     Returns:
@@ -40,13 +40,13 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         ValueError: for an unknown mechanism.
         NoConvergenceGuarantee: see ``vicinal.mechanisms.goods._protocol.agent.prepare``.
     """
-    rules = goods_rules(part.rules)
-    utility = utility_of(part)
+    rules = goods_rules(config.rules)
+    utility = utility_of(config)
 
     limit = rules["stopping"].get("max_rounds")
     stalls = AsynchronousStallDetector(rules)
     plan = AsynchronousPlan(
-        set_up=partial(prepare, part, utility),
+        set_up=partial(prepare, config, utility),
         # Pass diameter + 1 to the stopping rule. The accuracy proof in ``play_asynchronously`` requires the
         # extra round.
         rule=lambda setup, state: stalls.wrap_stopping_rule(
@@ -57,13 +57,13 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         ),
         fold=throughout,
         work=lambda setup, state: stalls.run_and_record_stall(
-            play_asynchronously(game_of(part, utility, setup), len(part.in_neighbours), limit, state)
+            play_asynchronously(game_of(config, utility, setup), len(config.in_neighbours), limit, state)
         ),
         result=lambda setup, played, stopped, ticks: setup.result(played, stopped),
         pack=GoodsSetup.pack,
         unpack=GoodsSetup.unpack,
     )
-    return run_asynchronously(plan, part, resume)
+    return run_asynchronously(plan, config, resume)
 
 
 def play_asynchronously(

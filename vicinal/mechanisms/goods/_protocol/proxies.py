@@ -132,9 +132,9 @@ class Proxies(ABC):
         """Return whether a message body is a float64 array of shape (agents + 1, goods)."""
         return type(body) is np.ndarray and body.shape == self.shape and body.dtype == np.float64
 
-    def view(self, said: Mapping[AgentId, Matrix]) -> ProxyView:
+    def view(self, messages: Mapping[AgentId, Matrix]) -> ProxyView:
         """Decode the neighbours' messages. The result does not depend on this agent's message."""
-        stacked = np.concatenate([said[j] for j in self._neighbours])
+        stacked = np.concatenate([messages[j] for j in self._neighbours])
         proxies = stacked[self._proxies]
         return ProxyView(
             demands=(proxies * self.scale).sum(axis=0),

@@ -68,13 +68,13 @@ class StrategyAdapter(HonestSearchBehaviour):
         return message
 
 
-def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+def allocating(config: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
     """Return the protocol of an agent that follows ``strategy`` in the private-goods or public-goods
     mechanism.
     """
     from vicinal.mechanisms.goods._protocol.agent import allocate
 
-    return allocate(part, resume, StrategyAdapter(part.agent, strategy))
+    return allocate(config, resume, StrategyAdapter(config.agent, strategy))
 
 
 def is_public_good(contract: GoodsContract) -> bool:

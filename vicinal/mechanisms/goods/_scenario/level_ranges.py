@@ -40,7 +40,7 @@ ABOVE_FLOOR = 1.00001
 FITTED_FAMILIES = ("function", "custom")
 
 
-def add_level_ranges(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
+def add_level_ranges(spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
     """Write the ranges of the fits into the utilities for a public good with one feature.
 
     Raises:
@@ -49,13 +49,13 @@ def add_level_ranges(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
     (floor,) = [-math.inf] if spec.environment.floor == NO_FLOOR else spec.environment.list_floors() or [0.0]
     with_vcg = getattr(spec.mechanism, "payments", None) not in (None, "market")
     for agent in solver_settings.list_scalar_utilities(spec):
-        own[agent][MOST] = None
-        if own[agent]["family"] in FITTED_FAMILIES:
+        private[agent][MOST] = None
+        if private[agent]["family"] in FITTED_FAMILIES:
             with blame_utility(agent):
-                _add_first_ranges(own[agent], floor)
-    _validate_or_cut_off(own, max(floor, 0.0), with_vcg=with_vcg)
+                _add_first_ranges(private[agent], floor)
+    _validate_or_cut_off(private, max(floor, 0.0), with_vcg=with_vcg)
     if floor < 0.0:
-        _validate_below_zero(own, floor, format_got(spec.environment.floor), with_vcg=with_vcg)
+        _validate_below_zero(private, floor, format_got(spec.environment.floor), with_vcg=with_vcg)
 
 
 def _add_first_ranges(utility: PrivateInput, floor: float) -> None:
@@ -82,23 +82,23 @@ def _can_be_fitted(utility: PrivateInput) -> bool:
     return False
 
 
-def _validate_or_cut_off(own: Mapping[str, PrivateInput], origin: float, *, with_vcg: bool) -> None:
+def _validate_or_cut_off(private: Mapping[str, PrivateInput], origin: float, *, with_vcg: bool) -> None:
     """Validate the levels from ``origin`` up. Cut off the functions that turn convex well above the best."""
     try:
-        _validate_upwards(own, origin, with_vcg=with_vcg)
+        _validate_upwards(private, origin, with_vcg=with_vcg)
     except Invalid:
-        ends = {agent: end for agent, utility in own.items() if (end := _find_end(agent, utility))}
+        ends = {agent: end for agent, utility in private.items() if (end := _find_end(agent, utility))}
         if not ends:
             raise
         for agent, end in ends.items():
-            own[agent][END] = end
+            private[agent][END] = end
         level = np.array([min(ends.values()) / _CUT_BEYOND])
         if level[0] < origin:
             raise
-        slopes = [build(utility).gradient(level)[0] for utility in own.values()]
+        slopes = [build(utility).gradient(level)[0] for utility in private.values()]
         if sum(slopes) >= (min(0.0, *slopes) if with_vcg else 0.0):
             raise
-        _validate_upwards(own, origin, with_vcg=with_vcg)
+        _validate_upwards(private, origin, with_vcg=with_vcg)
 
 
 def _find_end(agent: str, utility: PrivateInput) -> float | None:
@@ -112,9 +112,9 @@ def _find_end(agent: str, utility: PrivateInput) -> float | None:
     return find_end_of_concavity(function)
 
 
-def _validate_upwards(own: Mapping[str, PrivateInput], origin: float, *, with_vcg: bool) -> None:
+def _validate_upwards(private: Mapping[str, PrivateInput], origin: float, *, with_vcg: bool) -> None:
     functions, utilities = {}, []
-    for agent, utility in own.items():
+    for agent, utility in private.items():
         with blame_utility(agent):
             if utility["family"] == "function":
                 functions[agent] = FunctionValuation(utility, refit=True)
@@ -130,13 +130,15 @@ def _validate_upwards(own: Mapping[str, PrivateInput], origin: float, *, with_vc
     if rising.any():
         expected = "a cost: subtract a share of it in each function"
         expected += "" if with_vcg else ", or add a provider with the utility -cost(x)"
-        raise invalid("utilities", f"{_name_sum(own, int(rising.argmax()))} never falls", expected)
+        raise invalid("utilities", f"{_name_sum(private, int(rising.argmax()))} never falls", expected)
 
 
-def _validate_below_zero(own: Mapping[str, PrivateInput], floor: float, got: str, *, with_vcg: bool) -> None:
+def _validate_below_zero(
+    private: Mapping[str, PrivateInput], floor: float, got: str, *, with_vcg: bool
+) -> None:
     """Validate the negative levels. If some utility begins at 0, nobody must need them."""
-    utilities = list(map(build, own.values()))
-    if one_sided := [agent for agent, table in own.items() if MOST in table and BELOW_ZERO not in table]:
+    utilities = list(map(build, private.values()))
+    if one_sided := [agent for agent, table in private.items() if MOST in table and BELOW_ZERO not in table]:
         if (_sum_slopes(utilities, 0.0, with_vcg=with_vcg) < 0.0).any():
             got += f", and a negative level is wanted, but the utility of agent {one_sided[0]} begins at 0"
             raise invalid("environment.floor", got, "0, or a function that is also defined below 0")
@@ -145,7 +147,7 @@ def _validate_below_zero(own: Mapping[str, PrivateInput], floor: float, got: str
         rising = _sum_slopes(utilities, max(-depth, floor), with_vcg=with_vcg) < 0.0
         if not rising.any() or -depth <= floor:
             break
-    for agent, table in own.items():
+    for agent, table in private.items():
         if table["family"] == "function":
             with blame_utility(agent):
                 mirrored = FunctionValuation(mirror_utility(table))
@@ -154,7 +156,7 @@ def _validate_below_zero(own: Mapping[str, PrivateInput], floor: float, got: str
                     _require_concave_up_to(mirrored, min(most, -floor))
                 _require_smooth_at_zero(FunctionValuation(table), mirrored)
     if rising.any() and -depth > floor:
-        got += f", and {_name_sum(own, int(rising.argmax()))} keeps rising as the level falls"
+        got += f", and {_name_sum(private, int(rising.argmax()))} keeps rising as the level falls"
         raise invalid("environment.floor", got.replace("their sum", "the sum of the utilities"), "a number")
 
 
@@ -183,9 +185,9 @@ def _sum_slopes(utilities: list[Utility], level: float, *, with_vcg: bool) -> Ve
     return np.asarray(totals if with_vcg else totals[:1])
 
 
-def _name_sum(own: Mapping[str, PrivateInput], index: int) -> str:
+def _name_sum(private: Mapping[str, PrivateInput], index: int) -> str:
     """Return the name of an entry of ``_sum_slopes``."""
-    return f"for VCG payments, their sum without {list(own)[index - 1]}" if index else "their sum"
+    return f"for VCG payments, their sum without {list(private)[index - 1]}" if index else "their sum"
 
 
 def _require_concave_up_to(function: FunctionValuation, most: float) -> None:

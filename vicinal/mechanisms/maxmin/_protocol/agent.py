@@ -54,7 +54,7 @@ class MaxminResult:
 
 @vectorised("vicinal.mechanisms.maxmin._protocol.single_process")
 def maxmin(
-    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
+    config: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, MaxminResult]:
     """Discover the graph, then run the variant of the mechanism that the rules select.
 
@@ -63,9 +63,9 @@ def maxmin(
     """
     if resume is not None:
         raise ValueError("maxmin takes no snapshots of its own; it is replayed from the start")
-    routes = yield from survey(part.agent)
+    routes = yield from survey(config.agent)
     return (
-        yield from run_after_discovery(part, len(routes.agents), routes.diameter, routes.agents, strategy)
+        yield from run_after_discovery(config, len(routes.agents), routes.diameter, routes.agents, strategy)
     )
 
 
@@ -132,7 +132,7 @@ def _run_own_needs_mechanism(
         to={i: links for i, links in to.items() if i != config.agent},
         kind="reports",
         accepts=lambda body, src: body is None,
-        accepts_told=accepts,
+        accepts_direct=accepts,
     )
     requests = [
         link for requested in (to.get(config.agent, ()), *heard.direct.values()) for link in requested

@@ -68,7 +68,11 @@ def run_progressive_filling(
             to[holder] = (*to.get(holder, ()), (j, fractions[j] / per_job, share))
         local_demands = to.pop(me, ())
         heard = yield Say(
-            None, to=to, kind="demands", accepts=lambda body, src: body is None, accepts_told=accepts_demands
+            None,
+            to=to,
+            kind="demands",
+            accepts=lambda body, src: body is None,
+            accepts_direct=accepts_demands,
         )
         entries = [entry for demands in (local_demands, *heard.direct.values()) for entry in demands]
         levels = {j: _saturating_share([entry[1:] for entry in entries if entry[0] == j]) for j in holds}

@@ -170,17 +170,17 @@ def _sample_valuation(family: str, rng: random.Random) -> ValuationParameters:
 
 
 def find_violated_guarantees(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
     results: Mapping[AgentId, NetworkAgentResult],
     records: MeasurementRounds,
 ) -> Iterator[str]:
     """Yield a message for each guarantee that a simulated run violates. Agents must agree on shared values,
     respect capacities in every round, and stop only with a proof or at their limit.
     """
-    rules = network_rules(next(iter(parts.values())))
+    rules = network_rules(next(iter(configs.values())))
     contracts = {
-        i: build_contract(i, rules, restrict_private_input(i, rules, network_input(config), parts))
-        for i, config in parts.items()
+        i: build_contract(i, rules, restrict_private_input(i, rules, network_input(config), configs))
+        for i, config in configs.items()
     }
     first = next(iter(results.values()))
     for field in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):

@@ -78,16 +78,20 @@ class MarketResult:
 
 
 def market_protocol(
-    part: AgentConfig, resume: object = None, behave: ResponsesFactory | None = None
+    config: AgentConfig, resume: object = None, behave: ResponsesFactory | None = None
 ) -> Protocol:
     """Return the protocol for the agent's role: a consumer, a supplier, or the resource agent that sums bids.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         resume: always None. The protocol takes no snapshots, because its few rounds are cheap to replay.
         behave: replaces the truthful responses of a deviating player.
     """
-    main = _run_resource_agent(part) if market_input(part)["role"] == RESOURCE else _run_player(part, behave)
+    main = (
+        _run_resource_agent(config)
+        if market_input(config)["role"] == RESOURCE
+        else _run_player(config, behave)
+    )
     return together(lambda _: main, lambda _: counters(STAR_DIAMETER))
 
 

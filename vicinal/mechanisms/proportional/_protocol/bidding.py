@@ -104,11 +104,11 @@ class PlayerResponses(Protocol):
 type ResponsesFactory = Callable[["MarketPlayer"], PlayerResponses]
 
 
-def build_player(own: MarketInput, market: MarketParameters) -> MarketPlayer:
+def build_player(private: MarketInput, market: MarketParameters) -> MarketPlayer:
     """Build a player's ``Consumer`` or ``Supplier`` from its private input."""
-    if own["role"] == CONSUMER:
-        return Consumer(market, build_curve(own["valuation"]))
-    return Supplier(market, build_curve(own["cost"]), own.get("capacity", 1.0))
+    if private["role"] == CONSUMER:
+        return Consumer(market, build_curve(private["valuation"]))
+    return Supplier(market, build_curve(private["cost"]), private.get("capacity", 1.0))
 
 
 def resolve_small_trades(player: MarketPlayer, scale: float) -> MarketPlayer:

@@ -43,29 +43,29 @@ MIN_GOSSIP_ERROR = 1e-12
 
 
 def run_gossip_player(
-    part: AgentConfig, resume: object = None, behave: ResponsesFactory | None = None
+    config: AgentConfig, resume: object = None, behave: ResponsesFactory | None = None
 ) -> Protocol:
     """Run one consumer or supplier in a market whose players sum their bids among themselves.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         resume: always None, because the protocol takes no snapshots.
         behave: replaces the truthful responses of a deviating player.
     """
-    rules, private_input = market_rules(part), market_input(part)
+    rules, private_input = market_rules(config), market_input(config)
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
-    routes = yield from survey(part.agent)
+    routes = yield from survey(config.agent)
     players = len(routes.agents)
     if players <= minimum_suppliers(rules):
         raise ComponentTooSmall(
             f"{format_count(players, 'player')}; the market needs at least 3: a consumer and 2 suppliers"
         )
-    opening = yield from _agree_on_market(part, routes)
+    opening = yield from _agree_on_market(config, routes)
     check_enough_players(opening, minimum_suppliers(rules))
     market = opening.market(rules["power"])
     player = build_player(private_input, market)
-    bidder = build_bidder(rules, part.agent, player, behave)
-    aggregator = _BidAggregator(part, routes, opening)
+    bidder = build_bidder(rules, config.agent, player, behave)
+    aggregator = _BidAggregator(config, routes, opening)
     clearing = ClearingState(rules, opening, routes.agents, aggregator.noise)
     bid = 0.0
     vote = 1.0
@@ -94,9 +94,9 @@ def run_gossip_player(
         tax = player.tax(amount, price)
         measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual, "bid": bid}
         if votes < 0.0 and clearing.is_too_coarse_for(traded := aggregator.read_trade(votes)):
-            aggregator = _BidAggregator(part, routes, opening._replace(smallest=traded))
+            aggregator = _BidAggregator(config, routes, opening._replace(smallest=traded))
             clearing.search_again(traded, aggregator.noise)
-            bidder = build_bidder(rules, part.agent, resolve_small_trades(player, traded), behave)
+            bidder = build_bidder(rules, config.agent, resolve_small_trades(player, traded), behave)
             has_converged = False
         # Stop if every player had converged in the previous round. Converged players keep their bids, so the
         # outcome has not changed since.
@@ -186,7 +186,7 @@ class _BidAggregator:
         tolerance = self._accuracy * self._market.total_bid_at(price) / self._market.suppliers
         averaged = yield from _with_measurements(
             together(
-                lambda _: ratio(bid, self._config.hears, self._sells),
+                lambda _: ratio(bid, self._config.in_neighbours, self._sells),
                 lambda _: windows(self._routes.diameter, tolerance),
             ),
             measurements,

@@ -109,17 +109,17 @@ class _DemandAdapter:
         return np.array([self._player.price_taking_amount(float(price[0]))])
 
 
-def deviating_market_protocol(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
+def deviating_market_protocol(config: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
     """Return the protocol of a deviating player in a single-good market, with or without a central agent that
     sums the bids.
     """
-    protocol = market_protocol if "resource" in part.rules else run_gossip_player
-    return protocol(part, resume, lambda player: DeviatingResponses(player, strategy, part.agent))
+    protocol = market_protocol if "resource" in config.rules else run_gossip_player
+    return protocol(config, resume, lambda player: DeviatingResponses(player, strategy, config.agent))
 
 
-def misreporting_network_protocol(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
+def misreporting_network_protocol(config: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
     """Return the protocol of a player that misreports its valuation or cost in a network market."""
     lie = strategy.lie(False)
     return run_network_market_agent(
-        part, resume, lambda curve: curve if lie.truth else ReportedCurve(curve, lie)
+        config, resume, lambda curve: curve if lie.truth else ReportedCurve(curve, lie)
     )

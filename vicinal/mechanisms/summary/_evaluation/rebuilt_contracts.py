@@ -84,7 +84,7 @@ def rebuild_contracts(
     limit = parameters.limit
     return RebuiltContracts(
         contracts=contracts,
-        hears=in_neighbours,
+        in_neighbours=in_neighbours,
         parameters=scalable.shared_parameters_by_name(parameters),
         bound=parameters.bound(diameter),
         norm=scalable.NORM_NAME,

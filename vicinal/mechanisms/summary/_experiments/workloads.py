@@ -37,19 +37,20 @@ def _sample_scenario(graph: nx.DiGraph, rng: random.Random, *, free: bool = Fals
 
 
 def find_run_problems(
-    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
+    configs: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, AllocationResult], records: Records
 ) -> Iterator[str]:
     """Describe what is wrong with the size of the spanning tree, or with how the agents have stopped."""
-    first, depth = next(iter(results.values())), tree_depth(parts)
-    if first.agents != len(parts) or not depth <= first.diameter <= 2 * depth:
-        yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} on a tree of depth {depth}"
-    yield from find_stopping_problems(parts, results, records, depth)
+    first, depth = next(iter(results.values())), tree_depth(configs)
+    if first.agents != len(configs) or not depth <= first.diameter <= 2 * depth:
+        found = f"N = {first.agents} and D = {first.diameter}"
+        yield f"{found}, expected {len(configs)} on a tree of depth {depth}"
+    yield from find_stopping_problems(configs, results, records, depth)
 
 
-def tree_depth(parts: Mapping[AgentId, AgentConfig]) -> int:
+def tree_depth(configs: Mapping[AgentId, AgentConfig]) -> int:
     """Return the depth of the breadth-first tree rooted at the smallest id."""
-    graph = graph_from_configs(parts)
-    return int(max(nx.single_source_shortest_path_length(graph, min(parts)).values()))
+    graph = graph_from_configs(configs)
+    return int(max(nx.single_source_shortest_path_length(graph, min(configs)).values()))
 
 
 WORKLOADS: Mapping[str, Workload] = {

@@ -140,13 +140,13 @@ class SummaryContract(ABC):
         """Return whether a message body is a float64 array with the shape that its sender announced."""
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
-    def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
+    def view(self, messages: Mapping[AgentId, Matrix]) -> SummaryView:
         """Extract from the neighbours' messages the demands that determine this agent's outcome.
 
         These are the demand in each neighbour's subtree, their total, and a neighbour's copy of this agent's
         demand. The result does not depend on this agent's message.
         """
-        taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
+        taken = np.concatenate([messages[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
         behind = targets[1 : self._last]
         np.add.reduceat(taken[: self._added], self._segments, axis=0, out=behind)

@@ -100,9 +100,9 @@ class StackedMessageIndex:
         self._inverse = np.zeros((self.count, weights.shape[1]))
         self._inverse[np.sort(np.concatenate([self.own, self._behind]))] = 1.0 / weights
 
-    def of(self, said: Matrix, k: int) -> Matrix:
-        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
-        return said[self.own[k] : self._ends[k]]
+    def of(self, messages: Matrix, k: int) -> Matrix:
+        """Extract the message of the group's k-th agent from ``messages``, the array of all messages."""
+        return messages[self.own[k] : self._ends[k]]
 
     @property
     def shape(self) -> tuple[int, int]:
@@ -119,16 +119,16 @@ class StackedMessageIndex:
 
         return accepts
 
-    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
+    def view(self, sent: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
         """Decode the neighbours' messages for every agent in the group.
 
-        In the result, ``targets`` has the shape of ``said``, and the other fields have shape (agents, goods).
+        In the result, ``targets`` has the shape of ``sent``, and the other fields have shape (agents, goods).
         """
-        messages = said
+        messages = sent
         if self._outside:
-            messages = np.concatenate([said, *(outside[j] for j in self._outside)])
+            messages = np.concatenate([sent, *(outside[j] for j in self._outside)])
         # Add a spare row, so that the end of the last agent's range is a valid index for ``reduceat``.
-        targets = np.zeros((self.count + 1, said.shape[1]))
+        targets = np.zeros((self.count + 1, sent.shape[1]))
         targets[self._behind] = np.add.reduceat(messages[self._added], self._segments, axis=0)
         others = self._others_total_demand(targets)
         targets[self._carried] = messages[self._repeated]
@@ -148,21 +148,23 @@ class StackedMessageIndex:
             total[self._order[:members]] += targets[first[:members] + offset]
         return total
 
-    def relay_penalties(self, said: Matrix, targets: Matrix, penalty: Vector | float) -> Vector:
+    def relay_penalties(self, messages: Matrix, targets: Matrix, penalty: Vector | float) -> Vector:
         """Return each agent's tax penalty for relaying demands inaccurately. ``targets`` holds the sums and
         copies of demands that it should have sent.
         """
-        goods = said.shape[1]
-        penalties = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
+        goods = messages.shape[1]
+        penalties = np.append(penalty * np.square(messages - targets), np.zeros((1, goods)), axis=0)
         penalties[self.own] = 0.0
         offsets = self._flat * goods
         offsets[::2] -= 1
         return np.asarray(np.add.reduceat(penalties.ravel(), offsets)[::2])
 
-    def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
+    def residual(self, reply: Matrix, messages: Matrix, view: SummaryView) -> Vector:
         """Return each agent's distance from its best response; see ``SummaryContract.residual``."""
-        echoes = (view.own - said[self.own]) * self._inverse[self.own]
-        return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._row_lengths(echoes)))
+        echoes = (view.own - messages[self.own]) * self._inverse[self.own]
+        return np.asarray(
+            np.maximum(self._norm((reply - messages) * self._inverse), self._row_lengths(echoes))
+        )
 
     def size(self, message: Matrix) -> Vector:
         """Return the weighted norm of each agent's message; see ``SummaryContract.size``."""

@@ -10,6 +10,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 
-def deviating_protocol(part: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy) -> Protocol:
+def deviating_protocol(
+    config: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy
+) -> Protocol:
     """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
-    return run_summary_agent(part, resume, StrategyAdapter(part.agent, strategy))
+    return run_summary_agent(config, resume, StrategyAdapter(config.agent, strategy))

@@ -52,16 +52,14 @@ class VariantParameters:
     stretch: float = 1.0
 
 
-def choose_anchored_parameters(
-    column: GoodStatistics, contract: GoodsRules, scalar: bool
-) -> VariantParameters:
+def choose_anchored_parameters(column: GoodStatistics, rules: GoodsRules, scalar: bool) -> VariantParameters:
     """Choose the parameters of the "anchored" variant. An agent's weight is proportional to the midpoint of
     its curvature range, and the default price scale is the sum of all midpoints.
 
     The contraction bound is then L <= max |1-G|, in the notation of ``weights``.
     """
     total = column.mid_sum
-    delta = float(contract.get("delta", total))
+    delta = float(rules.get("delta", total))
     ends = [total / delta * (1.0 - column.ratio), total / delta * (1.0 + column.ratio)]
     spread = max(abs(1.0 - g) for g in ends)
     return VariantParameters(
@@ -77,7 +75,7 @@ def choose_anchored_parameters(
     )
 
 
-def choose_plain_parameters(column: GoodStatistics, contract: GoodsRules, scalar: bool) -> VariantParameters:
+def choose_plain_parameters(column: GoodStatistics, rules: GoodsRules, scalar: bool) -> VariantParameters:
     """Choose the parameters of the "plain" variant, in which each of the N agents has the weight 1/N.
 
     The default price scale is delta = 1.02 N max hi / 2. Demands are rescaled by N/(N-1).
@@ -88,7 +86,7 @@ def choose_plain_parameters(column: GoodStatistics, contract: GoodsRules, scalar
     n = column.agents
     if n < 3:
         raise ValueError(f"variant 'plain' needs at least 3 agents, got {n}")
-    delta = float(contract.get("delta", (1.0 + CONTRACTION_MARGIN) * n * column.high_max / 2.0))
+    delta = float(rules.get("delta", (1.0 + CONTRACTION_MARGIN) * n * column.high_max / 2.0))
     stretch = n / (n - 1)
     ends = (n * column.low_min / (stretch * delta), n * column.high_max / (stretch * delta))
     return VariantParameters(

@@ -36,44 +36,47 @@ _IMPLEMENTED_RULES = """
 """
 
 
-def fits(part: AgentConfig) -> bool:
+def fits(config: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    return goods_rules(part.rules)["learning"] == "cournot" and has_only_rules(part.rules, _IMPLEMENTED_RULES)
+    return goods_rules(config.rules)["learning"] == "cournot" and has_only_rules(
+        config.rules, _IMPLEMENTED_RULES
+    )
 
 
-def longest(part: AgentConfig, agents: int) -> int:
+def longest(config: AgentConfig, agents: int) -> int:
     """Return an upper bound on the size of the agent's messages, in bytes. The bound grows with the number
     of neighbours.
     """
-    return estimate_message_bytes(part, len(part.in_neighbours)) + reply_bytes(part)
+    return estimate_message_bytes(config, len(config.in_neighbours)) + reply_bytes(config)
 
 
-def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     """Run the summary mechanism for a group of agents at once. Each agent gets the same result as from the
     per-agent protocol ``run_summary_agent``.
 
     Args:
-        parts: member -> its configuration, which must satisfy ``fits``.
+        configs: member -> its configuration, which must satisfy ``fits``.
 
     Raises:
         ProtocolMisaligned: if members stop in different rounds.
         Diverged, ValueError, NoConvergenceGuarantee: see ``run_summary_agent``.
     """
-    members = tuple(sorted(parts))
-    if (whole_network := start_whole_network({i: parts[i] for i in members})) is not None:
+    members = tuple(sorted(configs))
+    if (whole_network := start_whole_network({i: configs[i] for i in members})) is not None:
         return (yield from whole_network)
-    rules = goods_rules(parts[members[0]].rules)
-    utilities = {i: utility_of(parts[i]) for i in members}
+    rules = goods_rules(configs[members[0]].rules)
+    utilities = {i: utility_of(configs[i]) for i in members}
     setups = yield from step_protocols_in_turn(
-        {i: run_setup_phase(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
+        {i: run_setup_phase(configs[i], utilities[i]) for i in members},
+        {i: configs[i].in_neighbours for i in members},
     )
     searches = {
         i: search_price(search_participant)
         for i in members
-        if (search_participant := setups[i].search_participant(parts[i], utilities[i]))
+        if (search_participant := setups[i].search_participant(configs[i], utilities[i]))
     }
     if searches:
-        return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
+        return (yield from step_protocols_in_turn(searches, {i: configs[i].in_neighbours for i in members}))
     first = setups[members[0]]
     rules, tree = first.rules_with_default_scale(rules), first.tree
     try:
@@ -90,7 +93,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         "play+tree-counters",
         convergence_test,
         initial_telemetry(all_parameters[0], tree.agents, tree.diameter, convergence_test),
-        measured=frozenset(i for i in members if parts[i].record_every),
+        measured=frozenset(i for i in members if configs[i].record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
     contract_class, share = contract_class_and_share(rules, tree.agents)

@@ -202,7 +202,7 @@ class SummaryParameters:
 
 
 def compute_parameters(
-    tree: ConvergecastResult, own: CurvatureBounds, contract: GoodsRules, public: bool
+    tree: ConvergecastResult, own: CurvatureBounds, rules: GoodsRules, public: bool
 ) -> SummaryParameters:
     """Compute this agent's weight, the price scale and the contraction bound. The values that all agents
     share are bit-identical at every agent.
@@ -210,13 +210,13 @@ def compute_parameters(
     Args:
         tree: the result of a convergecast of all agents' contributions.
         own: this agent's contribution.
-        contract: the public rules, with ``variant`` and optionally ``delta``.
+        rules: the public rules, with ``variant`` and optionally ``delta``.
         public: whether the goods are public.
 
     Raises:
         ValueError: if the variant does not support this number of agents.
     """
-    variant = contract["variant"]
+    variant = rules["variant"]
     columns = own.low.size
     goods = max(1, columns - 1)
     by_good = tree.maxima[0] == 0.0
@@ -226,9 +226,9 @@ def compute_parameters(
     distances = []
     for k in used_columns:
         statistics = _statistics_of_good(tree, own, k)
-        good_parameters = VARIANTS[variant](statistics, contract, by_good or goods == 1)
+        good_parameters = VARIANTS[variant](statistics, rules, by_good or goods == 1)
         chosen.append(good_parameters)
-        error_factors = _bounded_error_factors if contract.get("bounded") else _error_bound_factors
+        error_factors = _bounded_error_factors if rules.get("bounded") else _error_bound_factors
         amplification, distance = error_factors(statistics, good_parameters, tree.diameter, public)
         amplifications.append(amplification)
         distances.append(distance)
@@ -252,13 +252,13 @@ def compute_parameters(
         ),
         by_good=by_good,
         limit=max(
-            [float(bool(contract.get("bounded"))), *(good_parameters.limit for good_parameters in chosen)]
+            [float(bool(rules.get("bounded"))), *(good_parameters.limit for good_parameters in chosen)]
         ),
         amplification=max(amplifications),
         distance=max(distances),
         sensitivity=1.0 if public else 2.0 * largest,
         largest=largest,
-        bounded=bool(contract.get("bounded")),
+        bounded=bool(rules.get("bounded")),
     )
 
 
@@ -272,7 +272,7 @@ def stack_parameters(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
 
 
 def compute_parameters_centrally(
-    everybody: Sequence[CurvatureBounds], contract: GoodsRules, public: bool
+    everybody: Sequence[CurvatureBounds], rules: GoodsRules, public: bool
 ) -> SummaryParameters:
     """Compute the mechanism's parameters centrally from all agents' curvature ranges. Only the values that
     all agents share, such as the price scale, are valid in the result.
@@ -285,7 +285,7 @@ def compute_parameters_centrally(
     # Pass an arbitrary diameter, since it affects neither the price scale nor the contraction bound
     # ``limit``.
     return compute_shared_parameters(
-        low, high, all(bounds.separable for bounds in everybody), contract, public, diameter=2
+        low, high, all(bounds.separable for bounds in everybody), rules, public, diameter=2
     )
 
 

@@ -49,12 +49,14 @@ def start_whole_network(configs: Mapping[AgentId, AgentConfig]) -> Block | None:
     private_inputs = [config.private for config in configs.values()]
     if rules["variant"] != "anchored" or rules["stopping"]["rule"] != "counters":
         return None
-    if not all(config.hears and config.hears == config.heard_by for config in configs.values()):
+    if not all(
+        config.in_neighbours and config.in_neighbours == config.out_neighbours for config in configs.values()
+    ):
         return None
     joined = join_quadratics(private_inputs)
     if joined is None or joined.goods != len(configs) * count_goods(rules):
         return None
-    edges = IncomingEdges({i: config.hears for i, config in configs.items()})
+    edges = IncomingEdges({i: config.in_neighbours for i, config in configs.items()})
     scales = compute_scales_centrally(rules, private_inputs) if "solver" in rules else None
     if edges.outside or (scales and scales.search):
         return None

@@ -34,10 +34,10 @@ MAX_SEPARATE_STEPS = 5000
 SOLVER_TOLERANCE = 1e-13
 
 
-def link_capacities(own: Mapping[str, PrivateInput]) -> dict[str, float]:
+def link_capacities(private: Mapping[str, PrivateInput]) -> dict[str, float]:
     """Return the capacity of every link that these agents manage, sorted by link name."""
     return dict(
-        sorted((j, float(s)) for private_input in own.values() for j, s in private_input["holds"].items())
+        sorted((j, float(s)) for private_input in private.values() for j, s in private_input["holds"].items())
     )
 
 

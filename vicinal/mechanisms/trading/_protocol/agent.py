@@ -75,7 +75,7 @@ class BiddingRoundOutcome:
 
 @vectorised("vicinal.mechanisms.trading._protocol.vectorised.block")
 def run_trading_agent(
-    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
+    config: AgentConfig, resume: object = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Discover the graph, then run the bidding.
 
@@ -84,17 +84,17 @@ def run_trading_agent(
     """
     if resume is not None:
         raise ValueError("the trading post takes no snapshots of its own; it is replayed from the start")
-    routes = yield from survey(part.agent)
-    return (yield from run_bidding_until_stopped(part, len(routes.agents), routes.diameter, strategy))
+    routes = yield from survey(config.agent)
+    return (yield from run_bidding_until_stopped(config, len(routes.agents), routes.diameter, strategy))
 
 
 def run_bidding_until_stopped(
-    part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None = None
+    config: AgentConfig, agents: int, diameter: int, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, TradingPostResult]:
     """Run the bidding and its stopping rule, given the size and diameter of the graph."""
     monitor = StallMonitor(enabled=True)
     result: TradingPostResult = yield from together(
-        lambda resume: _alternate_bids_and_prices(part, agents, diameter, strategy, monitor),
+        lambda resume: _alternate_bids_and_prices(config, agents, diameter, strategy, monitor),
         lambda resume: monitor.add_stall_detection(lambda state: counters(diameter, state), diameter, resume),
     )
     return result
@@ -136,7 +136,7 @@ def _alternate_bids_and_prices(
             to={src: link_bids for src, link_bids in bids.items() if src != agent},
             kind="bids",
             accepts=lambda body, src: body is None,
-            accepts_told=links.accepts,
+            accepts_direct=links.accepts,
             report=converged,
             record=record,
         )
@@ -150,7 +150,7 @@ def _alternate_bids_and_prices(
             price_replies,
             kind="prices",
             accepts=bidder.accepts,
-            accepts_told=lambda body, src: False,
+            accepts_direct=lambda body, src: False,
             report=converged,
         )
         if heard.decision is not None:

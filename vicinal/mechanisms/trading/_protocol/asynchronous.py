@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def asynchronous_trading_protocol(
-    part: AgentConfig, resume: tuple[object, object, object] | None = None
+    config: AgentConfig, resume: tuple[object, object, object] | None = None
 ) -> Protocol:
     """Return one agent's asynchronous trading post protocol. Only graph discovery and the stopping rule
     run in synchronous rounds.
@@ -31,17 +31,17 @@ def asynchronous_trading_protocol(
     """
     monitor = StallMonitor(enabled=True)
     plan = AsynchronousPlan(
-        set_up=lambda: survey(part.agent),
+        set_up=lambda: survey(config.agent),
         rule=lambda routes, state: monitor.add_stall_detection(
             lambda inner: counters(routes.diameter + 1, inner), routes.diameter, state
         ),
         fold=throughout,
-        work=lambda routes, state: _bid_asynchronously(part, routes, state, monitor),
+        work=lambda routes, state: _bid_asynchronously(config, routes, state, monitor),
         result=lambda routes, result, stopped, ticks: replace(result, stopped=stopped, play_rounds=ticks),
         pack=Routes.pack,
         unpack=Routes.unpack,
     )
-    return run_asynchronously(plan, part, resume)
+    return run_asynchronously(plan, config, resume)
 
 
 def _bid_asynchronously(
@@ -68,7 +68,7 @@ def _bid_asynchronously(
             to={src: link_bids for src, link_bids in bids.items() if src != agent},
             kind="trading",
             accepts=bidder.accepts,
-            accepts_told=links.accepts,
+            accepts_direct=links.accepts,
             report=converged,
             record=record,
             snapshot=(bidder.state, links.state, (ticks, converged, priced)),

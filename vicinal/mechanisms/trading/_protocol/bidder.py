@@ -65,15 +65,15 @@ class LinkBidder:
         satisfied: whether that round passed this agent's convergence test.
     """
 
-    def __init__(self, part: AgentConfig, strategy: Strategy | None = None) -> None:
-        private_input, rules = trading_input(part), trading_rules(part)
+    def __init__(self, config: AgentConfig, strategy: Strategy | None = None) -> None:
+        private_input, rules = trading_input(config), trading_rules(config)
         self._power, self._best = 1.0 - rules["rho"], rules["response"] == "best"
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(private_input["needs"])
         claimed = claimed_links(private_input, strategy)
         # A link is unusable if its managing agent has left. An agent needs all its links together, so it bids
         # on none if one is unusable.
-        reachable = all(holder in (part.agent, *part.in_neighbours) for holder in claimed.values())
+        reachable = all(holder in (config.agent, *config.in_neighbours) for holder in claimed.values())
         self._links: dict[str, str] = dict(sorted(claimed.items())) if reachable else {}
         self._costs: BidCosts = _opening_budget_split(
             self._links, private_input.get("opening", {}), self._power
@@ -134,13 +134,13 @@ class LinkBidder:
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {reply[0] for reply in body}
 
-    def process_replies(self, said: Mapping[str, Sequence[NamedPriceReply]]) -> None:
+    def process_replies(self, messages: Mapping[str, Sequence[NamedPriceReply]]) -> None:
         """Process the links' replies: evaluate the previous round and choose new bids."""
         if not self._links:
             return
         link_replies = {
             reply[0]: reply[1:]
-            for holder_replies in said.values()
+            for holder_replies in messages.values()
             for reply in holder_replies
             if reply[0] in self._links
         }

@@ -34,19 +34,19 @@ MIN_BID_WEIGHT = 1e-6
 MAX_BID_AMOUNT = 1e145
 
 
-def build_price_rule(contract: TradingRules, supply: float) -> LinkPriceRule:
+def build_price_rule(rules: TradingRules, supply: float) -> LinkPriceRule:
     """Build a link's price update rule, as selected by the setting ``mechanism.response``."""
-    power, response = 1.0 - contract["rho"], contract["response"]
+    power, response = 1.0 - rules["rho"], rules["response"]
     if response in ("auto", "curvature", "momentum"):
         return PredictedDemandPriceRule(supply, power, momentum=response != "curvature")
-    return MultiplicativePriceRule(supply, power, contract.get("relaxation", 1.0))
+    return MultiplicativePriceRule(supply, power, rules.get("relaxation", 1.0))
 
 
 class LinkMarket:
     """The market for one link.
 
     Args:
-        contract: the public rules.
+        rules: the public rules.
         supply: the link's positive supply.
         lasting: whether the price always stays slightly positive. Otherwise, when bids respond to different
             prices, a free request could compete with a paid bid and get nothing.
@@ -56,20 +56,20 @@ class LinkMarket:
         settled: whether that round passed this link's convergence test.
     """
 
-    def __init__(self, contract: TradingRules, supply: float, *, lasting: bool = False) -> None:
+    def __init__(self, rules: TradingRules, supply: float, *, lasting: bool = False) -> None:
         self._lasting = lasting
         self._supply = supply
-        self._power = 1.0 - contract["rho"]
-        self._rho = contract["rho"]
-        self._tolerance = 0.5 * contract["stopping"]["tolerance"]
-        self._rule = build_price_rule(contract, supply)
+        self._power = 1.0 - rules["rho"]
+        self._rho = rules["rho"]
+        self._tolerance = 0.5 * rules["stopping"]["tolerance"]
+        self._rule = build_price_rule(rules, supply)
         self._bids: Mapping[str, BidTerms] = {}
         self._price = math.nan
         self._paid = 0.0
         self._rest = 0.0
         self._fits = True
         self.was, self.settled = 0.0, False
-        self._automatic = contract["response"] == "auto"
+        self._automatic = rules["response"] == "auto"
         if lasting:
             self.disable_momentum()  # momentum overshoots when asynchronous bids respond to stale prices
 
@@ -207,11 +207,11 @@ def _units_per_job(bid: BidTerms) -> float:
 class HostedLinks:
     """The links for which one agent collects bids and sets prices. Most agents manage no links."""
 
-    def __init__(self, part: AgentConfig) -> None:
-        self._me, self._fields = part.agent, 6 if "coefficients" in trading_rules(part) else 5
+    def __init__(self, config: AgentConfig) -> None:
+        self._me, self._fields = config.agent, 6 if "coefficients" in trading_rules(config) else 5
         self._links = {
-            name: LinkMarket(trading_rules(part), supply, lasting=part.free)
-            for name, supply in trading_input(part)["holds"].items()
+            name: LinkMarket(trading_rules(config), supply, lasting=config.free)
+            for name, supply in trading_input(config)["holds"].items()
         }
 
     @property
@@ -231,21 +231,21 @@ class HostedLinks:
         for link in self._links.values():
             link.disable_momentum()
 
-    def accepts(self, told: object, src: str) -> bool:
+    def accepts(self, direct: object, src: str) -> bool:
         """Return whether a direct message contains only valid bids on links that this agent manages."""
-        return type(told) is tuple and all(
+        return type(direct) is tuple and all(
             type(bid) is tuple
             and len(bid) == self._fields
             and type(bid[0]) is str
             and bid[0] in self._links
             and self._links[bid[0]].is_valid_bid(bid[1:])
-            for bid in told
+            for bid in direct
         )
 
-    def deliver_bids(self, told: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
+    def deliver_bids(self, direct: Mapping[str, Sequence[LinkBid]], own: Sequence[LinkBid]) -> None:
         """Deliver the neighbours' and this agent's bids to the links, in order of bidder id."""
         bids: dict[str, dict[str, BidTerms]] = {name: {} for name in self._links}
-        for src, sender_bids in sorted({**told, self._me: own}.items()):
+        for src, sender_bids in sorted({**direct, self._me: own}.items()):
             for bid in sender_bids:
                 bids[bid[0]][src] = bid[1:]
         for name, link in self._links.items():

@@ -24,10 +24,10 @@ class MisreportNeeds(Strategy):
         if size != int(size):
             raise ValueError(f"size {size:g}: expected a whole number of links")
 
-    def claimed_needs(self, own: BandwidthInput) -> dict[str, str]:
+    def claimed_needs(self, private: BandwidthInput) -> dict[str, str]:
         """Return the links that the agent claims to need, each mapped to the agent that manages it."""
-        truth = dict(own["needs"])
-        others = dict(own.get("reach", {}))
+        truth = dict(private["needs"])
+        others = dict(private.get("reach", {}))
         size = int(self.size)
         if size < 0:
             return dict(sorted(truth.items())[: max(1, len(truth) + size)])

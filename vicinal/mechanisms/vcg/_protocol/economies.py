@@ -34,7 +34,7 @@ def run_side_by_side(protocols: Sequence[Protocol]) -> Generator[Say, Heard, lis
             to={j: tuple(say.to.get(j) for say in running) for j in receivers},
             kind="economies",
             accepts=_accept_parts([say.accepts for say in running], optional=False),
-            accepts_told=_accept_parts([say.accepts_told for say in running], optional=True),
+            accepts_direct=_accept_parts([say.accepts_direct for say in running], optional=True),
             record=says[0].record if 0 in says else None,
         )
         for slot, k in enumerate(list(says)):

@@ -48,7 +48,7 @@ def combine_others(
             to=totals,
             kind="claims",
             accepts=_is_empty,
-            accepts_told=accepts_total,
+            accepts_direct=accepts_total,
             steady=0 if totals else remaining - 1,
         )
         received |= heard.direct

@@ -47,7 +47,7 @@ def remove_vcg_rules(rules: Mapping[str, Any]) -> dict[str, Any]:
 
 def configure_market(config: AgentConfig) -> AgentConfig:
     """Return an agent's configuration for the market whose tax the VCG payments replace."""
-    return replace(config, contract=remove_vcg_rules(config.rules))
+    return replace(config, rules=remove_vcg_rules(config.rules))
 
 
 def settle_taxes(

@@ -13,18 +13,18 @@ if TYPE_CHECKING:
 type Credentials = dict[str, str | None]  # user, password, client_id
 
 
-def tag_with_launch_id(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
+def tag_with_launch_id(configs: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
     """Tag the agents' configurations with one new random id, which distinguishes this launch from other
     launches of the same run.
 
     Return copies of the configurations with that id in their ``seal`` field.
     """
     launch_id = secrets.token_hex(4)
-    return {agent: replace(config, seal=launch_id) for agent, config in parts.items()}
+    return {agent: replace(config, seal=launch_id) for agent, config in configs.items()}
 
 
 def build_start_message(
-    parts: Sequence[AgentConfig],
+    configs: Sequence[AgentConfig],
     place: Mapping[str, object],
     *,
     client: str,
@@ -40,7 +40,7 @@ def build_start_message(
     """Build the JSON-serialisable ``start`` message, which configures one host process and its agents.
 
     Args:
-        parts: the configurations of the host's agents; at least one.
+        configs: the configurations of the host's agents; at least one.
         place: the broker's address, from ``Address.place``.
         client: name of the MQTT client library.
         protocol: the agents' entry point, as ``module:function``.
@@ -54,7 +54,7 @@ def build_start_message(
     """
     message: dict[str, object] = {
         "type": "start",
-        "run": parts[0].run,
+        "run": configs[0].run,
         "client": client,
         "protocol": protocol,
         "import_path": list(import_path),
@@ -62,13 +62,13 @@ def build_start_message(
         "shared": shared,
         "agents": [
             {"part": config.as_dict(), **({"access": access[config.agent]} if access is not None else {})}
-            for config in parts
+            for config in configs
         ],
-        "stores": {config.agent: stores[config.agent] for config in parts if config.agent in stores},
+        "stores": {config.agent: stores[config.agent] for config in configs if config.agent in stores},
         "sync": sync,
         "life": 0,
         "released": False,
-        "recorded": any(config.record_every for config in parts),
+        "recorded": any(config.record_every for config in configs),
         "patient": patient,
     }
     if step_timeout is not None:

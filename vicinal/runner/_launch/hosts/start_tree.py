@@ -45,7 +45,7 @@ def plan_start_tree(
     links = nx.Graph()
     links.add_nodes_from(host_of.values())
     for agent, host in host_of.items():
-        for neighbour in configs[agent].hears:
+        for neighbour in configs[agent].in_neighbours:
             if (other := host_of.get(neighbour, host)) != host:
                 links.add_edge(host, other, ends={host: agent, other: neighbour})
     places: dict[int, TreePlace] = {host: {"parent": None, "children": []} for host in links}

@@ -130,7 +130,7 @@ def run_on_star_graph(
     configs = Game({"mechanism": mechanism, **rules, **fair}, private_inputs, graph).parts("chapter5")
     run = lockstep.run(
         {i: sharing(config) for i, config in configs.items()},
-        {i: config.hears for i, config in configs.items()},
+        {i: config.in_neighbours for i, config in configs.items()},
     )
     outcomes: dict[int, set[tuple[float, float]]] = {0: set(), 1: set()}
     for i, result in run.results.items():

@@ -110,7 +110,7 @@ class BestResponseChecks(OutcomeChecks):
         for k, i in enumerate(self.agents):
             contract = self.rebuilt.contracts[i]
             view = self.rebuilt.view(i, self.messages)
-            neighbour_messages: list[Matrix] = [self.messages[j] for j in self.rebuilt.hears[i]]
+            neighbour_messages: list[Matrix] = [self.messages[j] for j in self.rebuilt.in_neighbours[i]]
             best = find_best_deviation(
                 contract,
                 view,

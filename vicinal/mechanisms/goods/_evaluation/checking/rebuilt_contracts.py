@@ -40,7 +40,7 @@ class RebuiltContracts:
 
     Attributes:
         contracts: agent -> its contract, in ascending order of ids.
-        hears: agent -> its in-neighbours.
+        in_neighbours: agent -> its in-neighbours.
         parameters: the agreed contract parameters.
         bound, norm, guaranteed: the contraction certificate that the agents should report.
         threshold: the largest residual of a converged agent.
@@ -54,7 +54,7 @@ class RebuiltContracts:
     """
 
     contracts: Mapping[str, Contract[Any]]
-    hears: Mapping[str, tuple[str, ...]]
+    in_neighbours: Mapping[str, tuple[str, ...]]
     parameters: dict[str, float]
     bound: float
     norm: str
@@ -72,7 +72,7 @@ class RebuiltContracts:
         """Decode the messages of an agent's neighbours, taken from ``profile``, which holds all agents'
         messages.
         """
-        return self.contracts[agent].view({j: profile[j] for j in self.hears[agent]})
+        return self.contracts[agent].view({j: profile[j] for j in self.in_neighbours[agent]})
 
 
 class _RebuildableMechanism(Interface):
@@ -122,7 +122,7 @@ def rebuild_full_table_contracts(
     ).results
     games = {i: protocol.game_of(configs[i], utilities[i], setups[i]) for i in configs}
     first = next(iter(configs))
-    rules = configs[first].contract
+    rules = configs[first].rules
     certificate = setups[first].certificate
     convergence_test = games[first].rest
     goods = utilities[first].goods
@@ -150,7 +150,7 @@ def rebuild_full_table_contracts(
 
     return RebuiltContracts(
         contracts={i: game.contract for i, game in games.items()},
-        hears=in_neighbours,
+        in_neighbours=in_neighbours,
         parameters={"xi": certificate.xi, "delta": certificate.delta},
         bound=certificate.bound,
         norm=certificate.norm,

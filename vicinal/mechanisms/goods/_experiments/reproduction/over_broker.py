@@ -31,13 +31,13 @@ PROTOCOL = "vicinal.mechanisms.goods._experiments.reproduction.over_broker:trace
 _SAID = "said"
 
 
-def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, AllocationResult]:
+def traced(config: AgentConfig, resume: Any = None) -> Generator[Say, Heard, AllocationResult]:
     """Run the agent's usual protocol, and also record each message that it sends while playing the game.
 
     Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
     agents.
     """
-    protocol = protocol_of(part, resume)
+    protocol = protocol_of(config, resume)
     say: Say = next(protocol)
     previous: Say | None = None
     while True:

@@ -32,7 +32,7 @@ def run_in_same_rounds[First, Second](
             to=to,
             kind=kind,
             accepts=is_empty_body,
-            accepts_told=pair_validator(protocols[0].accepts, protocols[1].accepts),
+            accepts_direct=pair_validator(protocols[0].accepts, protocols[1].accepts),
         )
         for k, protocol in enumerate(protocols):
             protocol.deliver(
@@ -71,4 +71,4 @@ class _WrappedProtocol:
         """Return whether the wrapped protocol accepts a direct message from the neighbour ``src``."""
         if body is None or self.say is None:
             return body is None
-        return self.say.accepts_told is None or self.say.accepts_told(body, src)
+        return self.say.accepts_direct is None or self.say.accepts_direct(body, src)

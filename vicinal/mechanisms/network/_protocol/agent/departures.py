@@ -32,7 +32,7 @@ MAX_ERROR_TEXT_LENGTH = 400
 
 
 def plan_exchange_after_departures(
-    part: AgentConfig, own: LocalProblem, routes: Routes, way: str
+    config: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, tuple[LocalProblem, ExchangePlan]]:
     """Remove departed agents from the links, and plan how the others will share their demands and prices.
 
@@ -41,7 +41,7 @@ def plan_exchange_after_departures(
     problem is valid (D more rounds).
 
     Args:
-        part: the agent's configuration; ``part.absent`` lists the neighbours that have left.
+        config: the agent's configuration; ``config.absent`` lists the neighbours that have left.
         own: its local problem with all agents present.
         routes: the result of discovery among the agents that are present.
         way: "flood", "convergecast" or "auto"; see ``measure_exchange_rounds``.
@@ -53,40 +53,40 @@ def plan_exchange_after_departures(
         LinkUsersUnreachable, LinkParametersDiffer: as in ``measure_exchange_rounds``, if no agent is missing.
     """
     try:
-        plan = yield from measure_exchange_rounds(part, own, routes, way)
+        plan = yield from measure_exchange_rounds(config, own, routes, way)
     except LinkMemberAbsent:
         pass
     else:
         return own, plan
     # If the run waits for unresponsive agents (on_down = "wait"), a neighbour can be absent only because it
     # has left. With other settings it may merely be unresponsive, so do not report it as having left.
-    departed_neighbours = part.absent if part.on_down == "wait" else ()
+    departed_neighbours = config.absent if config.on_down == "wait" else ()
     departed_by_agent = yield from set_flooding(
-        part.agent, departed_neighbours, part.in_neighbours, routes.diameter, accepts=IDS
+        config.agent, departed_neighbours, config.in_neighbours, routes.diameter, accepts=IDS
     )
     left = {j for absent in departed_by_agent.values() for j in absent}
     reason = ""
     try:
-        own = rebuild_after_departures(part, own, routes.agents, left)
+        own = rebuild_after_departures(config, own, routes.agents, left)
     except ValueError as error:
         reason = str(error)
-    yield from _check_all_can_continue(part, routes, reason)
+    yield from _check_all_can_continue(config, routes, reason)
     try:
-        plan = yield from measure_exchange_rounds(part, own, routes, way)
+        plan = yield from measure_exchange_rounds(config, own, routes, way)
     except LinkUsersUnreachable as error:  # all agents raise this in the same round
-        yield from _check_all_can_continue(part, routes, str(error) if error.link else "")
+        yield from _check_all_can_continue(config, routes, str(error) if error.link else "")
         raise AssertionError("no agent reported the unreachable link") from error
     return own, plan
 
 
 def rebuild_after_departures(
-    part: AgentConfig, own: LocalProblem, present: Collection[AgentId], left: Collection[AgentId]
+    config: AgentConfig, own: LocalProblem, present: Collection[AgentId], left: Collection[AgentId]
 ) -> LocalProblem:
     """Rebuild this agent's part of the problem after other agents have left. This updates its allocation and
     tax rule and its communication partners.
 
     Args:
-        part, own: the agent's configuration and its unrestricted local problem.
+        config, own: the agent's configuration and its unrestricted local problem.
         present: the agents that are present.
         left: the agents known to have left permanently.
     Raises:
@@ -94,12 +94,12 @@ def rebuild_after_departures(
     """
     for name, channel in own.channels.items():
         unknown = [j for j in channel.members if j not in present and j not in left]
-        if unknown and part.agent in channel.members:
+        if unknown and config.agent in channel.members:
             raise ValueError(
                 f"link {name}: {', '.join(unknown[:3])} cannot be reached and is not known to have "
                 "left; a link is allocated only if all its users are reachable"
             )
-    return build_local_problem(part, present)
+    return build_local_problem(config, present)
 
 
 def _check_all_can_continue(config: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard]:

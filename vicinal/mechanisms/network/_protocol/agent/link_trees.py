@@ -62,7 +62,7 @@ def build_link_trees(
         )
 
     to = {j: names for j in listeners if (names := tuple(n for n, (_, p) in towards.items() if p == j))}
-    heard = yield Say(to=to, kind="plant", accepts=is_empty_body, accepts_told=accepts)
+    heard = yield Say(to=to, kind="plant", accepts=is_empty_body, accepts_direct=accepts)
     positions: dict[str, LinkTreePosition] = {}
     for name, channel in channels.items():
         hops, parent = towards.get(name, (0, "")) if me != channel.members[0] else (0, "")
@@ -119,7 +119,7 @@ def sum_over_link_trees(
                 for j in position.children:
                     to[j] = (*to.get(j, ()), (name, totals[name]))
         idle = 0 if to else events[bisect_right(events, round_)] - round_ - 1
-        heard = yield Say(to=to, kind=kind, accepts=is_empty_body, accepts_told=accepts, steady=idle)
+        heard = yield Say(to=to, kind=kind, accepts=is_empty_body, accepts_direct=accepts, steady=idle)
         round_ += heard.skipped
         for j, body in heard.direct.items():
             for name, partials in body:

@@ -96,7 +96,7 @@ class ExchangePlan:
 
 
 def measure_exchange_rounds(
-    part: AgentConfig, own: LocalProblem, routes: Routes, way: str
+    config: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, ExchangePlan]:
     """Measure how many rounds the users of a link need to exchange their demands and prices. All agents
     agree on one number that is enough for every link.
@@ -119,9 +119,9 @@ def measure_exchange_rounds(
     widths = dict.fromkeys(own.channels, 1)
     while True:
         flooded: FloodResult = yield from flood_quotes(
-            part.agent, part.out_neighbours, own.channels, quotes, widths, rounds, "measure"
+            config.agent, config.out_neighbours, own.channels, quotes, widths, rounds, "measure"
         )
-        _require_same_settings(part.agent, own, flooded)
+        _require_same_settings(config.agent, own, flooded)
         tables = _channels_needing_tables(own) if way == "convergecast" else tuple(own.channels)
         towards = {name: route for name, route in flooded.towards.items() if name not in tables}
         hops = max((distance for distance, _ in towards.values()), default=0)
@@ -137,10 +137,12 @@ def measure_exchange_rounds(
             if way == "flood":
                 return ExchangePlan(max(1, int(reach)), {}, 0)
             summed_channels = {name: channel for name, channel in own.channels.items() if name not in tables}
-            positions = yield from build_link_trees(part.agent, part.out_neighbours, summed_channels, towards)
+            positions = yield from build_link_trees(
+                config.agent, config.out_neighbours, summed_channels, towards
+            )
             return ExchangePlan(int(reach), positions, max(1, int(height)))
         if rounds >= len(routes.agents):
-            raise _explain_unreachable(part.agent, flooded)
+            raise _explain_unreachable(config.agent, flooded)
         rounds *= 2
 
 
@@ -181,7 +183,7 @@ def _explain_unreachable(agent: str, flooded: FloodResult) -> LinkUsersUnreachab
 
 
 def exchange_quotes(
-    part: AgentConfig,
+    config: AgentConfig,
     own: LocalProblem,
     me: PriceTaker,
     wires: ExchangePlan,
@@ -195,7 +197,7 @@ def exchange_quotes(
     All members of a link get bit-identical values.
 
     Args:
-        part, own, me, wires: the agent's configuration, local problem, behaviour and exchange plan.
+        config, own, me, wires: the agent's configuration, local problem, behaviour and exchange plan.
         quotes: the agent's entry, or bare quote, for each of its channels.
         kind: the message kind.
         widths: the length of an entry in each channel.
@@ -204,7 +206,7 @@ def exchange_quotes(
     """
     if not wires.height:
         flooded: FloodResult = yield from flood_quotes(
-            part.agent, part.out_neighbours, own.channels, quotes, widths, wires.reach, kind
+            config.agent, config.out_neighbours, own.channels, quotes, widths, wires.reach, kind
         )
         return me.preprocess_tables(_require_complete_tables(flooded))
     contract = own.contract
@@ -215,8 +217,8 @@ def exchange_quotes(
     tables: Tables = {}
     if wires.reach:
         flooding = flood_quotes(
-            part.agent,
-            part.out_neighbours,
+            config.agent,
+            config.out_neighbours,
             {name: own.channels[name] for name in _channels_needing_tables(own)},
             {name: quotes[name] for name in _channels_needing_tables(own)},
             widths,

@@ -92,7 +92,7 @@ def flood_quotes(
     flood = _Flood(me, listeners, channels, quotes)
     accepts = _make_tables_validator(channels, widths)
     for round_ in range(1, rounds + 1):
-        heard = yield Say(to=flood.select_news(), kind=kind, accepts=is_empty_body, accepts_told=accepts)
+        heard = yield Say(to=flood.select_news(), kind=kind, accepts=is_empty_body, accepts_direct=accepts)
         flood.absorb(heard.direct, round_)
     return flood.build_result()
 

@@ -20,52 +20,60 @@ from vicinal.mechanisms.network._protocol.schema import (
 
 
 def restrict_private_input(
-    agent: str, rules: NetworkRules, own: NetworkInput, present: Collection[str]
+    agent: str, rules: NetworkRules, private: NetworkInput, present: Collection[str]
 ) -> NetworkInput:
     """Return the agent's private input, restricted to the agents in ``present``.
 
     Args:
         agent: the agent's id, which must be in ``present``.
         rules: the public rules.
-        own: its original private input, in the format described in ``local_problem.build_contract``.
+        private: its original private input, in the format described in ``local_problem.build_contract``.
         present: the ids of all participants.
     """
     present_ids = frozenset(present)
-    kept = own.copy()
-    if "rows" in own:
+    kept = private.copy()
+    if "rows" in private:
         restricted = {
-            name: _restrict_constraint(parameters, present_ids) for name, parameters in own["rows"].items()
+            name: _restrict_constraint(parameters, present_ids)
+            for name, parameters in private["rows"].items()
         }
         rows = {name: row for name, row in restricted.items() if agent in row["floors"]}
-        group = own["group"]
+        group = private["group"]
         if group is not None:
             group = _restrict_routes(group, present_ids)
             group["members"] = _present_ids(group["members"], present_ids)
         kept["group"] = group if group is not None and len(group["members"]) > 1 else None
         grouped = kept["group"] is not None
         kept["rows"] = (
-            rows if grouped else _drop_redundant_links(agent, rules, rows, own["ceiling"], own["rows"])
+            rows
+            if grouped
+            else _drop_redundant_links(agent, rules, rows, private["ceiling"], private["rows"])
         )
         channels: Collection[str] = {*kept["rows"], *([kept["group"]["name"]] if kept["group"] else [])}
     else:
-        links = {name: _restrict_link(parameters, present_ids) for name, parameters in own["links"].items()}
-        kept["links"] = _drop_redundant_links(agent, rules, links, None, own["links"])
+        links = {
+            name: _restrict_link(parameters, present_ids) for name, parameters in private["links"].items()
+        }
+        kept["links"] = _drop_redundant_links(agent, rules, links, None, private["links"])
         channels = kept["links"]
     kept["relays"] = {
-        name: _present_ids(relays, present_ids) for name, relays in own["relays"].items() if name in channels
+        name: _present_ids(relays, present_ids)
+        for name, relays in private["relays"].items()
+        if name in channels
     }
     forwards = {
-        name: _restrict_relayed_link(parameters, present_ids) for name, parameters in own["forwards"].items()
+        name: _restrict_relayed_link(parameters, present_ids)
+        for name, parameters in private["forwards"].items()
     }
-    if "rows" in own:
+    if "rows" in private:
         # This agent may have taken part in a constraint only because it shared a public good with one of the
         # constraint's users. If that user has left, this agent no longer takes part. It must still forward
         # the constraint's messages if it is listed as a relay.
         for name, row in restricted.items():
-            if name not in rows and agent in own["relays"][name]:
+            if name not in rows and agent in private["relays"][name]:
                 forwards[name] = {
                     "members": sorted(row["floors"]),
-                    "relays": _present_ids(own["relays"][name], present_ids),
+                    "relays": _present_ids(private["relays"][name], present_ids),
                     "width": numbers_per_link(rules["mechanism"], rules["dynamics"]["rule"]),
                     "users": list(row["coefficients"]),
                     "groups": row["groups"],

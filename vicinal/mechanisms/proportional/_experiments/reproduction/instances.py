@@ -26,7 +26,7 @@ class MarketCase:
         family: the claim that the case tests.
         market: the name of the market, or of its curve in a figure.
         at: its x coordinate in the figure: a number of consumers, a slope or an exponent.
-        own: each agent's private input.
+        private: each agent's private input.
         power: the exponent of the price.
         dynamics, answers: the values of these mechanism keys.
         target: the rounds of a reference simulation, or None if rounds are not compared.
@@ -35,7 +35,7 @@ class MarketCase:
     family: str
     market: str
     at: float
-    own: Mapping[str, Own]
+    private: Mapping[str, Own]
     power: float = 1.0
     dynamics: str = "posting"
     answers: str = "strategic"
@@ -144,4 +144,4 @@ def sample_market(seed: int, consumers: int, suppliers: int) -> dict[str, Own]:
     from vicinal.topologies import load_scenario
 
     sizes = (f"environment.consumers={consumers}", f"environment.suppliers={suppliers}")
-    return dict(load_scenario("two-sided-log-15", sizes, seed).utilities)
+    return dict(load_scenario("two-sided-log-15", sizes, seed).private)

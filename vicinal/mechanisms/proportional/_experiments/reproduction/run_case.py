@@ -68,10 +68,10 @@ def run_market_case(case: MarketCase) -> MarketRun:
         "stopping": {"tolerance": 1e-9},
     }
     graph: nx.DiGraph = nx.DiGraph()
-    for i in case.own:
+    for i in case.private:
         if i != RESOURCE_AGENT_ID:
             graph.add_edges_from([(i, RESOURCE_AGENT_ID), (RESOURCE_AGENT_ID, i)])
-    game = Game(rules, case.own, graph)
+    game = Game(rules, case.private, graph)
     players = MarketPlayers.from_game(game)
     optimum = players.optimum()
     nash = optimum if case.answers == "price-taking" else players.nash_equilibrium()

@@ -30,7 +30,7 @@ class BidderArrays:
     A bid whose cost is nan is a request to use the link for free (Plaut's special bid beta).
 
     Args:
-        contract: the public rules.
+        rules: the public rules.
         agents: the owner of each bid; some agents have no bids.
         opening: the costs of the first bids, shape (m,).
 
@@ -39,8 +39,8 @@ class BidderArrays:
         allocation, could, regret, satisfied: that round's outcome, shape (n,). An undefined regret is nan.
     """
 
-    def __init__(self, contract: TradingRules, agents: Segments, opening: Vector) -> None:
-        self._power, self._tolerance = 1.0 - contract["rho"], contract["stopping"]["tolerance"]
+    def __init__(self, rules: TradingRules, agents: Segments, opening: Vector) -> None:
+        self._power, self._tolerance = 1.0 - rules["rho"], rules["stopping"]["tolerance"]
         self._agents = agents
         self._costs = opening
         self._amount = np.ones(agents.count)

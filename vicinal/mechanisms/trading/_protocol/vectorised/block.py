@@ -38,19 +38,19 @@ BIDS_KIND, PRICES_KIND = "bids+counters", "prices+counters"
 _IMPLEMENTED_RULES = "rho response relaxation coefficients stopping.tolerance stopping.max_rounds"
 
 
-def fits(part: AgentConfig) -> bool:
+def fits(config: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    return has_only_rules(part.rules, _IMPLEMENTED_RULES)
+    return has_only_rules(config.rules, _IMPLEMENTED_RULES)
 
 
-def longest(part: AgentConfig, agents: int) -> int:
+def longest(config: AgentConfig, agents: int) -> int:
     """Estimate the size of the agent's largest message; see ``registry.max_message_bytes``."""
     bids = sum(
-        70 + len(f"{link}{holder}{part.agent}".encode())
-        for link, holder in trading_input(part)["needs"].items()
+        70 + len(f"{link}{holder}{config.agent}".encode())
+        for link, holder in trading_input(config)["needs"].items()
     )
-    replies = sum(50 + len(link.encode()) for link in trading_input(part)["holds"])
-    return 70 + len(part.agent) + max(agents // 8, bids, replies)
+    replies = sum(50 + len(link.encode()) for link in trading_input(config)["holds"])
+    return 70 + len(config.agent) + max(agents // 8, bids, replies)
 
 
 def longest_shared(configs: Mapping[AgentId, AgentConfig]) -> int:
@@ -58,7 +58,7 @@ def longest_shared(configs: Mapping[AgentId, AgentConfig]) -> int:
     return sum(len(i) + 2 for i in configs)
 
 
-def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     """Run a group of agents in one generator, with the same results as ``run_trading_agent`` for each.
 
     Small groups, best-response dynamics and needs with per-link coefficients run one agent at a time.
@@ -66,16 +66,16 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     Raises:
         ProtocolMisaligned: if members stop in different rounds.
     """
-    parts = dict(sorted(parts.items()))
-    in_neighbours = {i: config.in_neighbours for i, config in parts.items()}
+    configs = dict(sorted(configs.items()))
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
     edges = IncomingEdges(in_neighbours)
     agents, diameter = yield from discover_size_and_diameter(edges)
-    rules = trading_rules(next(iter(parts.values())))
-    if len(parts) >= MIN_VECTORISED_AGENTS and rules["response"] != "best" and "coefficients" not in rules:
-        return (yield from _alternate_bids_and_prices(list(parts.values()), edges, agents, diameter))
+    rules = trading_rules(next(iter(configs.values())))
+    if len(configs) >= MIN_VECTORISED_AGENTS and rules["response"] != "best" and "coefficients" not in rules:
+        return (yield from _alternate_bids_and_prices(list(configs.values()), edges, agents, diameter))
     return (
         yield from step_protocols_in_turn(
-            {i: run_bidding_until_stopped(config, agents, diameter) for i, config in parts.items()},
+            {i: run_bidding_until_stopped(config, agents, diameter) for i, config in configs.items()},
             in_neighbours,
         )
     )

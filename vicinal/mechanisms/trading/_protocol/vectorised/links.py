@@ -22,19 +22,19 @@ class LinkArrays:
     """The prices and convergence state of n links, stored in arrays.
 
     Args:
-        contract: the public rules.
+        rules: the public rules.
         supply: the positive supplies, shape (n,).
 
     Attributes:
         was, settled: the price in the second to last round, and whether that round converged; shape (n,).
     """
 
-    def __init__(self, contract: TradingRules, supply: Vector) -> None:
+    def __init__(self, rules: TradingRules, supply: Vector) -> None:
         self._supply = supply
-        self._power = 1.0 - contract["rho"]
-        self._rho = contract["rho"]
-        self._tolerance = 0.5 * contract["stopping"]["tolerance"]
-        self._response, self._relaxation = contract["response"], contract.get("relaxation", 1.0)
+        self._power = 1.0 - rules["rho"]
+        self._rho = rules["rho"]
+        self._tolerance = 0.5 * rules["stopping"]["tolerance"]
+        self._response, self._relaxation = rules["response"], rules.get("relaxation", 1.0)
         self._price: Vector | None = None
         self.was = self._paid = self._rest = np.zeros(len(supply))
         self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)

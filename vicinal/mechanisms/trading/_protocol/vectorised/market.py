@@ -44,38 +44,38 @@ class MarketBatch:
     Each round calls ``bids``, ``process_bids``, ``price_replies`` and ``process_replies`` in this order.
 
     Args:
-        parts: the members' configurations, in array order.
+        configs: the members' configurations, in array order.
 
     Attributes:
         telling: the members that bid on a link held by another agent.
     """
 
-    def __init__(self, parts: Sequence[AgentConfig]) -> None:
-        self._configs = parts
+    def __init__(self, configs: Sequence[AgentConfig]) -> None:
+        self._configs = configs
         opening = sorted(
             (k, link, holder, cost)
-            for k, config in enumerate(parts)
+            for k, config in enumerate(configs)
             for holder, bids in LinkBidder(config).bids_by_recipient().items()
             for link, cost, *_ in bids
         )
-        self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
+        self.telling = {configs[k].agent for k, _, holder, _ in opening if holder != configs[k].agent}
         self._bid_links = [(link, holder) for _, link, holder, _ in opening]
-        self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
+        self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(configs))
         self._bidders = BidderArrays(
-            trading_rules(parts[0]), self._by_bidder, np.array([bid[3] for bid in opening])
+            trading_rules(configs[0]), self._by_bidder, np.array([bid[3] for bid in opening])
         )
 
         hosted = [
-            (k, *link) for k, config in enumerate(parts) for link in trading_input(config)["holds"].items()
+            (k, *link) for k, config in enumerate(configs) for link in trading_input(config)["holds"].items()
         ]
         self._names = [name for _, name, _ in hosted]
-        self._by_holder = Segments(np.array([k for k, _, _ in hosted], dtype=np.intp), len(parts))
+        self._by_holder = Segments(np.array([k for k, _, _ in hosted], dtype=np.intp), len(configs))
         self._links = LinkArrays(
-            trading_rules(parts[0]), np.array([supply for _, _, supply in hosted], dtype=np.float64)
+            trading_rules(configs[0]), np.array([supply for _, _, supply in hosted], dtype=np.float64)
         )
 
         # Links managed by agents outside this vectorised group are numbered after the group's own links.
-        self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(hosted)}
+        self._number = {(name, configs[k].agent): row for row, (k, name, _) in enumerate(hosted)}
         rows = [self._number.setdefault(link, len(self._number)) for link in self._bid_links]
         self._link_of = np.array(rows, dtype=np.intp)
         self._outside_links, self._is_local = list(self._number)[len(hosted) :], self._link_of < len(hosted)
@@ -113,11 +113,11 @@ class MarketBatch:
         """
         self._links.disable_momentum()
 
-    def process_bids(self, told: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
-        """Pass this round's bids to the links that the group manages, and update their prices. ``told`` holds
-        the validated bids from outside the group, as (sender, recipient, bids).
+    def process_bids(self, direct: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
+        """Pass this round's bids to the links that the group manages, and update their prices. ``direct``
+        holds the validated bids from outside the group, as (sender, recipient, bids).
         """
-        foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
+        foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in direct for bid in bids}
         rows = np.append(self._link_of[self._is_local], np.array([row for row, _ in foreign], dtype=np.intp))
         order, none = np.argsort(rows, kind="stable"), (None,) * 4
         bids, before = (
@@ -146,11 +146,13 @@ class MarketBatch:
             for name, (price, paid, rest, supply, fits) in holder_replies
         )
 
-    def process_replies(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
-        """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
-        the validated replies from agents outside the group.
+    def process_replies(self, messages: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
+        """Pass the links' price replies to the group's bidders, which then choose new bids. ``messages``
+        holds the validated replies from agents outside the group.
         """
-        foreign = {(reply[0], j): reply[1:] for j, holder_replies in said.items() for reply in holder_replies}
+        foreign = {
+            (reply[0], j): reply[1:] for j, holder_replies in messages.items() for reply in holder_replies
+        }
         outside = np.array([foreign[link] for link in self._outside_links], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
             self._bidders.process_replies(np.vstack([self._replies, outside])[self._link_of])
