@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 # The share of a neighbour's offer that is taken over. It must be below 1, and this value was fast on rings,
 # stars, grids and complete graphs, with and without losses.
 _RELAXATION = 0.8
-_SILENT_PERIODS = 10  # by default, a neighbour counts as gone after so many periods; a plain choice
+_SILENT_PERIODS = 10  # by default, a neighbour counts as gone after so many periods; arbitrary
 # When the last reading has gone, relays would pass its value around for ever. But their distances to it grow
-# by one in each period, so they give up at this one; a plain choice.
+# by one in each period, so they give up at this arbitrary distance.
 _MAX_RELAY_HOPS = 30
 
 

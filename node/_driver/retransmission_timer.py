@@ -34,7 +34,7 @@ JITTER = 0.2
 # If a process runs more agents than this, its heartbeat and timer intervals grow in proportion to the number
 # of agents.
 UNSTRETCHED_AGENT_LIMIT = 500
-# The highest rate of large retransmissions to one neighbour. It is a plain choice, slow enough for TLS in a
+# The highest rate of large retransmissions to one neighbour. It is arbitrary, but slow enough for TLS in a
 # container with half a core. On a slower link, the backoff of the neighbour's requests reduces it.
 LARGE_BYTES_PER_SECOND = 16 << 20
 

@@ -12,7 +12,7 @@ type Rows = list[tuple[int, list[str]]]
 type _Lines = list[tuple[int, str]]  # each with its number
 
 SEPARATOR_NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
-SAMPLED_ROWS = 100  # So many rows show a table's form, by plain choice.
+SAMPLED_ROWS = 100  # So many rows show a table's form. The number is arbitrary.
 _ERROR_AS_COMMENT = re.compile(rf"(?=#)({ERROR_VALUE.pattern})(?![^\s,;|])")
 _ENDS_AND_WEIGHT = 3
 _HASH_HEADING = re.compile(r"#\w*[,;\t]")

@@ -32,7 +32,7 @@ type Arc = tuple[Any, Any, Table]  # a sender, a receiver and the attributes of 
 # second number more in the whole graph. Runs that never read it pay for it too, so the limit is low.
 _FREE_ENTRIES = 8
 MAX_FURTHER_ENTRIES = 200_000
-_MAX_DEPTH = 8  # a plain choice; an attribute may contain itself
+_MAX_DEPTH = 8  # arbitrary; an attribute may contain itself
 _CHARACTERS_PER_ENTRY = 16  # about the length of a float in JSON
 
 

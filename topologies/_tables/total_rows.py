@@ -10,7 +10,7 @@ from vicinal.topologies._files.number_formats import parse_number
 
 Row = Mapping[str, object]
 
-_ROUNDING = 0.02  # A spreadsheet saves a summary as it displays it. The share is a plain choice.
+_ROUNDING = 0.02  # A spreadsheet saves a summary as it displays it. The share is arbitrary.
 _MIN_SUMMED_ROWS = 3  # the third of 1, 2, 3 is a sum by chance
 
 

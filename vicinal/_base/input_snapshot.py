@@ -17,7 +17,7 @@ from typing import cast
 from vicinal._base.context_blocks import set_in_block
 from vicinal._base.problems import ScenarioError
 
-# Contents up to this size are pickled with each task of a worker process. The number is a plain choice.
+# Contents up to this size are pickled with each task of a worker process. The number is arbitrary.
 _MAX_PICKLED_BYTES = 2**20
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 PAGE_FILE = "page.html"
-_MAX_EMBEDDED_BYTES = 20 * 2**20  # a plain choice; a larger output makes a notebook slow to open and save
+_MAX_EMBEDDED_BYTES = 20 * 2**20  # arbitrary; a larger output makes a notebook slow to open and save
 _FRAME_ATTRIBUTES = 'sandbox="allow-scripts allow-downloads" style="width: 100%; height: 800px; border: 0"'
 _TEST_PACKAGES = frozenset({"_pytest", "unittest", "doctest"})
 

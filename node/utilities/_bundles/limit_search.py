@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities._bundles.differences import Values
 
-# The fraction of a step's curvature that the next one keeps at least. A plain choice.
+# The fraction of a step's curvature that the next one keeps at least. The number is arbitrary.
 _KEPT_CURVATURE = 0.1
 # The final steps may circle around a price that is 0 but for rounding. Otherwise, two or three suffice.
 _MAX_FINAL_STEPS = 6

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 # The distances by which a floor may be lowered. They span the same range as the first levels of a search.
 _DEPTHS = 2.0 ** np.arange(-32, 45)
 # A loss is clear if it is this fraction of all agents' gains and losses, and the next one of their
-# utilities. Both are plain choices.
+# utilities. Both are arbitrary.
 _CLEAR_AMONG_CHANGES = 0.01
 _CLEAR_AMONG_VALUES = 1e-4
 _LARGEST = 1e200  # messages hold only finite numbers

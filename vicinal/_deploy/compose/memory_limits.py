@@ -34,7 +34,7 @@ _STEP = 16
 # The copies of a full-size message that a process or the broker may hold for each edge. A retransmission has
 # two messages, and is copied as it is bundled, buffered, encrypted and decoded, in each direction.
 _COPIES_PER_EDGE = 24
-# The MiB added for the user's packages. This is a plain choice: a limit reserves nothing, and the base limit
+# The MiB added for the user's packages. The number is arbitrary: a limit reserves nothing, and the base limit
 # leaves little room for large libraries.
 _FOR_PACKAGES = 1024
 # The copies of a returned array that an agent holds while it encodes and publishes its report, and those that

@@ -7,7 +7,7 @@ from typing import Any
 _OUTCOME_FIELDS = ("value", "allocation", "price", "tax", "payment")
 # The fields that say how a run went. A result without any of the above shows all others.
 _RUN_FIELDS = frozenset({"agents", "diameter", "play_rounds", "satisfied", "stalled", "stopped"})
-_MAX_ENTRIES = 10  # of a list or dict; a plain choice, like the next
+_MAX_ENTRIES = 10  # of a list or dict; arbitrary, like the next
 _MAX_CHARACTERS = 300
 
 

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = is_verdict
 
-# Only a full collection finds the same garbage in every process, and it is slow. The interval is a plain
-# choice, which trades its time against the memory of a long run.
+# Only a full collection finds the same garbage in every process, and it is slow. The interval is arbitrary,
+# and trades its time against the memory of a long run.
 _CALLBACKS_PER_COLLECTION = 50_000
 _BYTES_PER_CALLBACK = 1024  # writing this much counts as one callback
 

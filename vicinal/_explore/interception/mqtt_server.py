@@ -20,10 +20,10 @@ from vicinal.broker._faults.packets import MalformedPacketStream, PacketSplitter
 if TYPE_CHECKING:
     from vicinal.node._async.node import Node
 
-_CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; a plain choice
+_CONNECT_SECONDS = 60  # how long a connection may wait with its CONNECT; arbitrary
 _SILENT_KEEP_ALIVES = 1.5  # the standard's limit on a client's silence
 _GRACE_SECONDS = 1  # a client that looks at its clock once a second pings up to that late
-_RESUBSCRIBE_SECONDS = 5  # a client that will subscribe again has done so by then; a plain choice
+_RESUBSCRIBE_SECONDS = 5  # a client that will subscribe again has done so by then; arbitrary
 _UNACCEPTABLE_LEVEL = 1  # a return code of CONNACK
 # The first bytes of other protocols. No packet of MQTT begins like this.
 _OTHER_PROTOCOLS = {b"\x16\x03\x01": "TLS", b"GET /": "WebSockets"}

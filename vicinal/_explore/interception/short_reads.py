@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from vicinal._explore.simulating.seeded_run import SeededRun
 
 SHORT_READ = "short read"  # its kind in the trace
-_EDGE_BYTES = 12  # headers and delimiters are about this near to the ends of a message; a plain choice
+_EDGE_BYTES = 12  # headers and delimiters are about this near to the ends of a message; arbitrary
 
 
 class ShortReads:

@@ -9,7 +9,7 @@ from vicinal.node._async.history import describe_call
 if TYPE_CHECKING:
     from vicinal.node._async.history import Operation
 
-_OPERATION_ROWS = 100  # for all operations together; a plain choice
+_OPERATION_ROWS = 100  # for all operations together; arbitrary
 
 # The fields of a TraceEvent, and the time of sending. A message stays encoded, because few are ever shown.
 Entry = tuple[float, str, str | None, str | None, bytes | str, float | None]

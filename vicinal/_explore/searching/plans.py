@@ -73,7 +73,7 @@ _STRIKE_CHANCES = (0.25, 0.5, 0.8, 0.9)
 _MUTE_CHANCES = {"drop": 1.0, "cut": 0.6, "isolate": 0.7, "crash": 0.6, "restart": 0.25, "pause": 0.0}
 _SPREAD_CHANCE = 0.15
 
-# These are plain choices, checked on ``benchmarks/etcd_bugs.py`` and ``hard_bugs.py``.
+# These are arbitrary, but checked on ``benchmarks/etcd_bugs.py`` and ``hard_bugs.py``.
 _HOLD_CHANCE = 0.5
 _HOLD_TACTICS = ("stragglers", "ambush") * 3 + ("slow phase", "late after restart") * 2
 # What goes with each tactic: the faults that were drawn, a calm plan, or one long outage whose recovery it
@@ -90,7 +90,7 @@ _AMBUSH_OUTAGES = {"loss": ("partition",) * 4, "crash": ("crash",), "pause": ("p
 _DOUBLE_FAULT_CHANCE = 0.4  # among the plans without holds
 _ADDED_CRASH_CHANCE = 0.2  # among all others; it is low because such a run cannot end early
 
-# These are plain choices, checked on ``benchmarks/existing_libraries.py``.
+# These are arbitrary, but checked on ``benchmarks/existing_libraries.py``.
 _STALL_CHANCE = 0.5
 _STALLS_ALONE_CHANCE = 0.1  # a crash would wipe out what a stall has leaked
 _SHORT_READ_RATES = (0.0, 0.0, 0.1, 0.6)

@@ -1,7 +1,7 @@
 """Reduce the faults of a failed run to the few that cause the failure.
 
 The same failure must shrink to the same faults on every machine and in every version. So work is counted in
-trace events instead of seconds, and the numbers below cannot change. They are plain choices, unless a comment
+trace events instead of seconds, and the numbers below cannot change. They are arbitrary, unless a comment
 gives a reason. Only a search with ``seconds``, whose result depends on the machine anyway, may stop earlier.
 """
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal._explore.scheduling.loop import VirtualLoop
     from vicinal._explore.setup import Setup
 
-# Watching slows a step down. These plain choices keep it to a small share of a search.
+# Watching slows a step down. These arbitrary limits keep it to a small share of a search.
 _FIRST_RUNS = 8  # and after these, the runs whose number is a power of two
 _LONGEST_GAP = 64  # in runs
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _SCALARS = frozenset({int, float, str, bool, type(None)})
 _CONTAINERS = (list, tuple, dict, set, frozenset)
 _DIGITS = re.compile(r"\d+")
-# These limits are plain choices. They keep data from creating ever more kinds.
+# These limits are arbitrary. They keep data from creating ever more kinds.
 _MAX_WORDS = 16  # a place in which more different strings occur holds data
 _MAX_KEYS = 64
 _MAX_TUPLE_ITEMS = 4  # the type of a message is near its front

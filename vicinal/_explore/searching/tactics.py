@@ -1,7 +1,7 @@
 """The held messages and the permanent crashes of ``explore``.
 
 A *tactic* joins the plan of one run. It draws its settings when it is created, and then watches the steps.
-The numbers are plain choices, checked on ``benchmarks/etcd_bugs.py``; none is critical.
+The numbers are arbitrary, but checked on ``benchmarks/etcd_bugs.py``; none is critical.
 """
 
 import math

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal._explore.incarnation import Incarnation
     from vicinal._explore.scheduling.loop import VirtualLoop
 
-# These are plain choices, checked on ``benchmarks/existing_libraries.py``.
+# These are arbitrary, but checked on ``benchmarks/existing_libraries.py``.
 _STALL_COUNTS = (1, 3, 10, 30)
 _SHARES_OF_PLACES = (0.05, 0.15, 0.4)
 _STALL_CHANCES = (0.2, 0.5, 0.9)

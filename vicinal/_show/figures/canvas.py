@@ -54,7 +54,7 @@ _HATCHES = ("", "....", "----", "xxxx")
 MAX_LOOKS = len(PALETTE) * len(_HATCHES)
 GREY, FAINT = "#666666", "#e6e6e6"
 _MEDIUM_LIGHTNESS = (0.3, 0.7)  # such a colour can be seen on white and on black
-_LEAST_CONTRAST = 0.1  # in lightness, between a text that can be read and its ground; a plain choice
+_LEAST_CONTRAST = 0.1  # in lightness, between a text that can be read and its ground; arbitrary
 # This colour map gets evenly lighter, so the order of the lines is still visible in greyscale.
 SHADE_COLOUR_MAP = "cividis"
 WIDTH = 8.6  # default figure width in inches

@@ -44,7 +44,7 @@ _DARK, _PALE = "#08306b", "#9ecae1"
 _SHARED_LABEL_TOLERANCE = (
     1e-3  # Lines share a label if their ends differ by less than this fraction of the largest value.
 )
-_EARLY_FRACTION = 0.15  # A line that lacks this part of the axis is named in the key. A plain choice.
+_EARLY_FRACTION = 0.15  # A line that lacks this arbitrary part of the axis is named in the key.
 _ERROR_RATIO = 100.0  # An error gets a logarithmic axis if it changes by more than this factor.
 _ROUNDING_FRACTION = 1e-12  # of a panel's largest error; float64 keeps only four digits of a smaller one
 _FALL_RATIO = 1000.0  # Any other curve gets one only if it ends this factor below its peak.

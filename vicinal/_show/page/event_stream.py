@@ -23,7 +23,7 @@ MAX_QUEUED_UPDATES = 30
 # Seconds between keep-alive messages, which are sent because proxies and sleeping laptops drop idle
 # connections.
 KEEP_ALIVE = 15.0
-# The seconds that a server which is about to stop gives browsers to fetch the end; a plain choice.
+# The seconds that a server which is about to stop gives browsers to fetch the end. The number is arbitrary.
 HAND_OVER_SECONDS = 5.0
 
 

@@ -34,14 +34,14 @@ _TRUTH_FACTORS = (2.0, 4.0, 16.0, 256.0)
 _NEGLIGIBLE_FRACTION = 0.01
 # Best replies can overshoot for ever, as in Kelly's auction between two agents with the values 10 and 1. If
 # this many iterations bring no smaller gain, agents move only half as far, down to this fraction of the way.
-# Both are plain choices, which benchmarks/equilibria.py exercises.
+# Both are arbitrary, and benchmarks/equilibria.py exercises them.
 _STALLED_ITERATIONS = 3
 _SHORTEST_STEP = 1 / 8
 # Play has run away once a report exceeds the largest true number by the first factor. If the iterations end
-# while reports still grow steadily, the second is enough. Both are plain choices.
+# while reports still grow steadily, the second is enough. Both are arbitrary.
 _RUNAWAY_FACTOR = 1e6
 _STEADY_RUNAWAY_FACTOR = 10.0
-# A random start changes each report this often, each time by a factor of up to 4. These are plain choices.
+# A random start changes each report this often, each time by a factor of up to 4. These are arbitrary.
 _RANDOM_CHANGES = 3
 _MAX_RANDOM_FACTOR = 4.0
 

@@ -33,7 +33,7 @@ FIRST_FACTOR = 2.0
 _LAST_FACTOR = 1.001
 # After a climb of this many runs, distant entries get every other run, since a climb towards 0 leaves none.
 _NEARBY_RUNS = 20
-# A sum that includes a report is off by some units in the report's last place. This count is a plain choice.
+# A sum that includes a report is off by some units in the report's last place. This count is arbitrary.
 _ROUNDING_ULPS = 16
 # The finest grid has 2**9 steps, the first with more points than a search may run.
 _GRID_HALVINGS = 9

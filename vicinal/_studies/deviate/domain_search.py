@@ -36,7 +36,7 @@ _JUMP = 1e-4
 # How many other choices of a word, the best first, get amounts of their own.
 _ADJUSTED_CHOICES = 4
 # An ascent from a worse start ends before steps of the first fraction, if it is still behind by the second
-# fraction of the stake. All these numbers are plain choices, which benchmarks/random_games.py exercises.
+# fraction of the stake. All these numbers are arbitrary, and benchmarks/random_games.py exercises them.
 _FINE_FRACTION = 1 / 64
 _HOPELESS = 0.01
 

@@ -12,9 +12,9 @@ from pydantic.json_schema import GenerateJsonSchema
 from vicinal._functions.input_types import build_input_adapter
 
 # A range of whole numbers, the subsets of a set and the combinations of a report's parts are listed up to
-# this count. It is a plain choice, which keeps one reply below a second in a small game.
+# this count. The count is arbitrary, and keeps one reply below a second in a small game.
 MAX_COMBINATIONS = 256
-# How far a float stays inside an exclusive bound, relative to the bound or to 1. This is a plain choice.
+# How far a float stays inside an exclusive bound, relative to the bound or to 1. The number is arbitrary.
 _INSIDE_BOUND = 1e-9
 _JSON_TYPES = {
     bool: "boolean",

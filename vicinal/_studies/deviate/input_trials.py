@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 _LISTED_NUMBERS = 8
 _RIVAL_NUMBERS = 12
 # A trial of a user's mechanism is cut off after this multiple of the honest run's CPU time, but not before
-# these seconds, which leave time for an import or for filling a cache. Both are plain choices.
+# these seconds, which leave time for an import or for filling a cache. Both are arbitrary.
 CUT_OFF_FACTOR = 100
 MIN_CUT_OFF_SECONDS = 10.0
 

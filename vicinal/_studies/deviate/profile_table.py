@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal._studies.deviate.best_replies import PlaySettings
     from vicinal._studies.deviate.input_trials import InputTrials
 
-# The most profiles that are run: two agents with 64 reports each, or six with four. A plain choice.
+# The most profiles that are run: two agents with 64 reports each, or six with four. The number is arbitrary.
 MAX_PROFILES = 4096
 
 # For each agent that may misreport, the index of its report.

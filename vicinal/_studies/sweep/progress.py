@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from vicinal._base.system.terminal import announce_progress
 from vicinal._show.python_progress import show_finished_runs
 
-QUIET_SECONDS = 5.0  # a plain choice
+QUIET_SECONDS = 5.0  # arbitrary
 
 
 @contextlib.contextmanager

@@ -7,7 +7,7 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Se
 _NEARLY = 1e-4
 # How far a false number lies outside the range of all agents' numbers, in widths of that range.
 _OVERSHOOTS = (1 / 4, 1, 1 / 32, 4, 1 / 1024, 32)
-# How far the grid reaches beyond each end of that range, in its widths. This is a plain choice.
+# How far the grid reaches beyond each end of that range, in its widths. The number is arbitrary.
 _GRID_MARGIN = 1 / 2
 
 

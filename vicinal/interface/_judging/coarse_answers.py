@@ -22,7 +22,7 @@ from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike, NDArray
 
-# The share of a quantity's own size by which a right answer may be off: three digits, by plain choice.
+# The share of a quantity's own size by which a right answer may be off: three digits, an arbitrary limit.
 OWN_SIZE_TOLERANCE = 1e-3
 # A result up to this fraction of the numbers that it comes from is zero, to rounding. That allows for 450
 # steps of a float64, which a mean of many inputs can be off by.

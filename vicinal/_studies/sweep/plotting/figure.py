@@ -53,7 +53,7 @@ _EVIDENT_LOG_RATIO = 1000.0  # such an axis has at least three powers of ten as 
 _COUNT_METRICS = frozenset(
     {*COUNTS, *SENT_METRICS, *PARTIAL_COUNTS, LOST_COLUMN, "rounds_to_tolerance", "bytes_to_tolerance"}
 )
-_MIN_PANEL_INCHES = 1.4  # a plain choice, which leaves room for four ticks
+_MIN_PANEL_INCHES = 1.4  # arbitrary; it leaves room for four ticks
 _COVERED_FRACTION = 0.015  # of a panel's height, which is about a quarter of a marker
 _MARK_ROW_INCHES = 0.1
 _DIGITS_PER_INCH = 12  # about so many in the default font

@@ -23,7 +23,7 @@ from vicinal.errors import UserError
 
 ROLES = ("hue", "style", "col", "row")  # seaborn's words
 MAX_COLOURS = MAX_LOOKS
-MAX_FACETS = 24  # the panels of one metric; a plain choice, which fills a page
+MAX_FACETS = 24  # the panels of one metric; arbitrary, and enough to fill a page
 _MAX_DEFAULT_STYLES = 4  # more dash patterns are hard to tell apart, so such a key gets panels
 _ALGORITHM_KEYS = (*FUNCTION_KEYS, "mechanism.name")
 _SHOWN_DIGITS = 12  # enough to hide the rounding of a sum such as 0.1 + 0.2

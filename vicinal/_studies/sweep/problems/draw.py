@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal._studies.sweep.planning.grid import SweepCell
     from vicinal._studies.sweep.running.cell import MetricsRow, SweepPlan
 
-# A scenario keeps larger arrays on disk, which a pickle for each graph would not. It is a plain choice.
+# A scenario keeps larger arrays on disk, which a pickle for each graph would not. The number is arbitrary.
 _ON_DISK_ABOVE_BYTES = 2**20
 
 

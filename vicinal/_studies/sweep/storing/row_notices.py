@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 # A notice may name numbers or agents, and then differs from run to run. Notices count as alike if they begin
-# with this many equal words, apart from digits, and a sweep gives only a few. Both are plain choices.
-# A name would not do: it covers several causes, and many notices have none.
+# with this many equal words, apart from digits, and a sweep gives only a few. Both are arbitrary. A name
+# would not do: it covers several causes, and many notices have none.
 _OPENING_WORDS = 4
 _MAX_ALIKE_NOTICES = 5
 

@@ -28,7 +28,7 @@ REFRESH_SECONDS = 1.0
 OUTAGE_TIMEOUT = 60.0
 # A run's task is tried this often if Dask raises an error for it, which a lost worker may also cause.
 _MAX_TASK_ERRORS = 3
-# A run is given up after it has lost this many workers. The number is a plain choice.
+# A run is given up after it has lost this many workers. The number is arbitrary.
 MAX_LOST_WORKERS = 5
 _LOST_WORKERS_ERROR = (
     f"this run lost its worker {MAX_LOST_WORKERS} times; use workers whose lifetime and memory suffice for a "

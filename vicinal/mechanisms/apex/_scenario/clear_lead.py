@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex._protocol.schema import ApexInput
     from vicinal.topologies import LoadedScenario
 
-# A smaller share of a budget counts as hardly a token, and a smaller chance as almost none, by plain choice.
+# A smaller share of a budget counts as hardly a token, and a smaller chance as almost none. The limit is
+# arbitrary.
 _NEGLIGIBLE = 0.01
 
 

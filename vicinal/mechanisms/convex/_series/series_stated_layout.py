@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.convex._series.series_options import SeriesOptions
     from vicinal.mechanisms.convex._series.series_table import SeriesTable
 
-# The header is sought among so many rows. The number is a plain choice, far above any export's titles.
+# The header is sought among so many rows. The number is arbitrary, and far above any export's titles.
 _HEADER_SEARCH_ROWS = 200
 
 

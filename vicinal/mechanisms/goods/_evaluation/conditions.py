@@ -31,7 +31,7 @@ MAX_TESTED_GOODS = 20
 _ROUNDING = 64 * sys.float_info.epsilon
 # The share of a price by which slopes may disagree. The check ``slopes`` allows as much.
 _SLOPE_NOISE = 1e-6
-# A finer tolerance promises nothing about prices, which lose digits in the messages. A plain choice.
+# A finer tolerance promises nothing about prices, which lose digits in the messages. The number is arbitrary.
 _FINEST_TOLERANCE = 1e-9
 
 

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
     from vicinal.topologies.model import Scenario
 
-# A public good's utilities must be concave up to at least this multiple of the best level. A plain choice.
+# A public good's utilities must be concave up to at least this multiple of the best level. The number is
+# arbitrary.
 _CONCAVE_BEYOND = 16.0
 # A fitted curve turns convex beyond its data. It is cut off there, if that is this multiple of the level.
 _CUT_BEYOND = 1.5

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities._bundles.utility import BundleUtility
 
-# Amounts are halved until they are below 1, and then this many times more. A plain choice.
+# Amounts are halved until they are below 1, and then this many times more. The number is arbitrary.
 _HALVINGS = 40
 # An amount is wanted if halving it costs this fraction of the utility. Far less would be lost in rounding.
 _NOTICEABLE = 1e-3
