@@ -24,7 +24,7 @@ class Callers:
     """The user's code around a call.
 
     Attributes:
-        frames: the functions that are under way in any thread or task, and the fixtures that have yielded.
+        frames: the functions that are running in any thread or task, and the fixtures that have yielded.
         functions: the user's functions that the call runs outside the agents, such as metrics.
     """
 

@@ -73,7 +73,7 @@ def import_object(name: str) -> Any:
     """Return the object ``module:name``: the one that the current call was given, or else an imported one.
 
     A module that vicinal has reloaded after an edit gives its new object, as in other processes. A call that
-    was under way then keeps the module that it had.
+    was running then keeps the module that it had.
 
     Raises:
         ValueError: if the module cannot be imported or lacks the name. In the second case the error gives the

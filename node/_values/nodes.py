@@ -71,14 +71,14 @@ def tell_nodes(
 
     Each also gets its own part of the graph's ``attributes``, which must list both directions of an edge.
     """
-    places = {agent: place for place, agent in enumerate(nodes)}
+    positions = {agent: position for position, agent in enumerate(nodes)}
     pairs = [[agent, key_to_json(node)] for agent, node in nodes.items()]
     told = {}
     for agent, config in configs.items():
         receivers = () if config.out_neighbours == config.in_neighbours else config.out_neighbours
-        known = {places[j] for j in (agent, *config.in_neighbours, *receivers) if j in places}
+        known = {positions[j] for j in (agent, *config.in_neighbours, *receivers) if j in positions}
         own = _select_attributes(config, attributes["nodes"], attributes["edges"]) if attributes else None
-        told[agent] = copy_config(config, _nodes=[pairs[place] for place in sorted(known)], _own_graph=own)
+        told[agent] = copy_config(config, _nodes=[pairs[k] for k in sorted(known)], _own_graph=own)
     return told
 
 

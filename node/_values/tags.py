@@ -2,11 +2,10 @@
 
 Such a value is encoded as a tuple that begins with a tag:
 
-    a list                           (LIST_TAG, *items)
-    a set                            (its tag, members)
-    a dict with keys that are not
-    all strings or bytes             (KEYS_TAG, keys, values, whether these hold more tags)
-    any other type                   (OBJECT_TAG, name, content, *details)
+    a list                                  (LIST_TAG, *items)
+    a set                                   (its tag, members)
+    a dict with a key not of str or bytes   (KEYS_TAG, keys, values, whether these hold more tags)
+    any other type                          (OBJECT_TAG, name, content, *details)
 
 A user's tuple that begins with a tag is encoded in the last form, so data is never mistaken for a tag.
 """

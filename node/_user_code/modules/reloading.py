@@ -70,7 +70,7 @@ def is_in_users_files(text: bytes) -> bool:
 
 
 def forget_modules(modules: Mapping[str, ModuleType]) -> None:
-    """Make the next imports of these names look for their files anew."""
+    """Make the next imports of these names look for their files again."""
     with _reloading_lock:
         for name, module in modules.items():
             _unregister(name, module)

@@ -15,5 +15,5 @@ Read ``variables.py`` first, which decides what to copy. It relies on these modu
 
 ``watching.py`` asks the user to declare a variable if it is unclear whether agents are meant to share it.
 
-In this package, an *address* is an object's ``id``, and a *label* is a variable's name in messages.
+In this package, an *address* is an object's ``id``, and a *label* is a variable's name in notices.
 """

@@ -54,7 +54,7 @@ class VariableHandle:
 
     Attributes:
         key: the address of its holder, and its name or position in that.
-        label: its name in messages and in the argument ``variables``.
+        label: its name in notices and in the argument ``variables``.
         read: returns its value, or ``UNSET``.
         swap: assigns to it, and returns the previous value.
         may_be_assigned: whether code assigns to an attribute of this name on some object, which may be this
