@@ -12,8 +12,9 @@ import vicinal
 from tests.deploy.connect.plant import WAIT, Cable, Plant, exchange, until
 from tests.ports import choose_free_port
 from vicinal._deploy.compose.certificates import CertificateAuthority
+from vicinal._deploy.connect.logins import LoginFolder
 from vicinal.broker import access
-from vicinal.broker.embedded import find_server
+from vicinal.broker.embedded import EmbeddedBroker, find_server
 
 pytestmark = pytest.mark.broker
 on_mosquitto = pytest.mark.parametrize(
@@ -184,6 +185,43 @@ async def test_the_login_of_another_node_is_refused(server):
         with pytest.raises(vicinal.UserError, match="user 'agent-b' may not"):
             async with plant.join("a", user="agent-b"):
                 pytest.fail("b is a")
+
+
+@pytest.mark.extended(but=["nats-builtin"])
+async def test_tls_to_a_plain_broker_is_an_error_whose_advice_works(plant, library):
+    url = plant.url("a").replace("mqtt://", "mqtts://")
+    place = {"network": "plant", "id": "a", "neighbours": [], "client": library}
+    with pytest.raises(vicinal.UserError, match=r"does not speak TLS.*mqtt://"):
+        async with vicinal.connect(url, **place):
+            pytest.fail("the block runs")
+    async with vicinal.connect(url.replace("mqtts://", "mqtt://"), **place) as node:
+        await exchange(node, node, "plain")
+
+
+@pytest.mark.extended("starts a broker with TLS")
+async def test_a_plain_url_for_a_broker_with_tls_is_an_error(library, tmp_path):
+    identity, _ = LoginFolder(tmp_path).keep_certificates(["127.0.0.1"])
+    grants = [access.Grant("a", access.new_password(), ("#",), ("#",))]
+    async with EmbeddedBroker(grants, "nats", choose_free_port(), identity=identity) as broker:
+        url = f"mqtt://127.0.0.1:{broker.address.port}"
+        with pytest.raises(vicinal.UserError, match="speaks only TLS; expected mqtts://"):
+            async with vicinal.connect(url, network="plant", id="a", neighbours=[], client=library):
+                pytest.fail("the block runs")
+
+
+@pytest.mark.parametrize("scheme", ["mqtt", "mqtts"])
+async def test_a_proxy_that_hangs_up_is_an_outage_and_its_probes_carry_no_password(scheme, caplog):
+    async def hang_up(reader, writer):
+        received.append(await reader.read(1 << 16))
+        writer.close()
+
+    received = []
+    async with await asyncio.start_server(hang_up, "127.0.0.1", 0) as proxy:
+        url = f"{scheme}://a:secret@127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
+        async with vicinal.connect(url, network="plant", id="a", neighbours=[]):
+            assert "messages are lost meanwhile" in caplog.text
+            assert any(b"MQTT" in data for data in received)
+            assert sum(b"secret" in data for data in received) == (scheme == "mqtt")  # the login itself
 
 
 @pytest.fixture
