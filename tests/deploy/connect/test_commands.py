@@ -146,6 +146,7 @@ def test_a_login_file_has_its_nodes_name_if_a_file_can(tmp_path):
         ("broker --port 70000", "expected 1 to 65535"),
         ("broker --max-message-mib 0", "max_message_mib"),
         ("watch absent.url --network plant", "absent.url: no such file"),
+        ("watch mqtt://x --network plant --graph absent.csv", "absent.csv"),
         ("watch plant.csv --network plant", "plant.csv: expected one line"),
         ("watch mqtt://u:secret@x --network a/b", "network: got 'a/b'"),
         ("watch mqtt://u:secret@x:port --network plant", "expected a port number"),
@@ -198,6 +199,21 @@ async def test_watch_prints_each_message_decoded(plant, programs, tmp_path):
 
 @starts_python
 @pytest.mark.processes
+@pytest.mark.parametrize("words", [["logins/recorder.url"], ["watch.url", "--graph", "plant.csv"]])
+async def test_watch_shows_the_names_that_a_topic_cannot_spell(nats, programs, tmp_path, words):
+    both = ["Zoë", "Ann Lee"]
+    (tmp_path / "plant.csv").write_text("source,target\nZoë,Ann Lee\n", "utf-8")
+    assert main(["broker", *GRAPH, "--at", "mqtt://127.0.0.1"]) == 0
+    (tmp_path / words[0]).write_text(nats.url("other"))
+    watch = await programs.vicinal("watch", *words, "--network", "plant")
+    await watch.expect("^Watching")
+    async with nats.join("Zoë", both, user="a") as zoe:
+        zoe.send("Ann Lee", 1)
+    await watch.expect(" Zoë -> Ann Lee  1$")
+
+
+@starts_python
+@pytest.mark.processes
 async def test_watch_ends_when_its_reader_has_gone(nats, programs):
     command = f"{sys.executable} -m vicinal watch {nats.url('other')} --network plant | head -n 1"
     watch = await programs.start("sh", "-c", command)
@@ -222,9 +238,9 @@ async def test_watch_gives_way_to_the_node_that_it_displaces(plant, programs):
         await exchange(a, b, "still here")
 
 
-def describe(encoded_body, topic="plant/a/to/b"):
+def describe(encoded_body, topic="plant/a/to/b", names=None):
     prefix = codec.Prefix("plant", "a", 0, wire=codec.FunctionFormat(typed_arrays=True))
-    return describe_message(topic, codec.encode(prefix, 0, 0, "async", encoded_body, None))
+    return describe_message(topic, codec.encode(prefix, 0, 0, "async", encoded_body, None), names)
 
 
 @pytest.mark.parametrize(
@@ -249,6 +265,7 @@ def test_no_control_character_reaches_the_terminal(text, garbage):
         describe(text),
         describe(("vicinal:object", f"m:{text}", {text: text})),
         describe(1, f"plant/{text}"),
+        describe(1, names={"a": text, "b": text}),
         describe_message(f"plant/a/{text}", garbage),
     ]
     assert all(line and line.isprintable() for line in lines)

@@ -11,7 +11,7 @@ from vicinal._base.system.private_folders import make_private_folder
 from vicinal._base.user_errors import report_unwritable
 from vicinal._deploy.compose.certificates import CertificateAuthority, has_expired, list_hosts
 from vicinal._deploy.connect.positions import configure_nodes
-from vicinal.broker import access
+from vicinal.broker import access, topics
 from vicinal.broker.cluster import TlsCredentials
 from vicinal.broker.transport import parse_url
 from vicinal.errors import UserError
@@ -42,6 +42,12 @@ def grant_graph(graph: Path, network: str) -> dict[str, access.Grant]:
         )
         grants[f"agent-{name}.url"] = grant
     return grants | {"recorder.url": access.recorder_grant(network)}
+
+
+def read_node_names(folder: Path) -> dict[str, str]:
+    """Return the names of the nodes whose logins a folder holds, by their levels in topics."""
+    names = [file.stem.removeprefix("agent-") for file in folder.glob("agent-*.url")]
+    return {topics.name_nodes([name])[name]: name for name in names}
 
 
 def format_url(address: Address, grant: access.Grant) -> str:

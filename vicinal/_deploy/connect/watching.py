@@ -3,7 +3,7 @@
 import asyncio
 import re
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.tasks import cancel_and_wait
@@ -22,10 +22,16 @@ _ANY_SIZE = codec.FunctionFormat(codec.MAX_MESSAGE_MIB * codec.SIZE_LIMIT, typed
 
 
 async def watch_network(
-    address: Address, network: str, show: Callable[[str], None], report: Callable[[str], None]
+    address: Address,
+    network: str,
+    names: Mapping[str, str],
+    show: Callable[[str], None],
+    report: Callable[[str], None],
 ) -> None:
     """Pass a line for each message to ``show``, and news of the connection to ``report``, until cancelled.
 
+    Args:
+        names: as for ``describe_message``.
     Raises:
         BrokerError: if the first attempt to connect fails, or the broker refuses the client.
         Exception: whatever ``show`` raises.
@@ -33,7 +39,7 @@ async def watch_network(
     failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def receive(topic: str, payload: bytes) -> None:
-        if not failure.done() and (line := describe_message(topic, payload)):
+        if not failure.done() and (line := describe_message(topic, payload, names)):
             try:
                 show(line)
             except Exception as error:  # here it would only break the connection
@@ -61,15 +67,19 @@ async def watch_network(
         await connection.close()
 
 
-def describe_message(topic: str, payload: bytes) -> str:
-    """Return one line of printable characters, whatever the payload holds. A claim gets an empty one."""
-    line = _describe_unescaped(topic, payload)
+def describe_message(topic: str, payload: bytes, names: Mapping[str, str] | None = None) -> str:
+    """Return one line of printable characters, whatever the payload holds. A claim gets an empty one.
+
+    Args:
+        names: a node's level in topics -> its name. The level of Zoë, for one, lacks the ë.
+    """
+    line = _describe_unescaped(topic, payload, names or {})
     if len(line) > _MAX_LINE_CHARACTERS:
         line = f"{line[:_MAX_LINE_CHARACTERS]}... ({len(payload):,} bytes)"
     return "".join(x if x.isprintable() else x.encode("unicode_escape").decode() for x in line)
 
 
-def _describe_unescaped(topic: str, payload: bytes) -> str:
+def _describe_unescaped(topic: str, payload: bytes, names: Mapping[str, str]) -> str:
     unreadable = f"{topic}: {len(payload):,} bytes that are no message of a node"
     try:
         place = topics.Topic.parse(topic)
@@ -81,7 +91,9 @@ def _describe_unescaped(topic: str, payload: bytes) -> str:
     if message.kind != MESSAGE_KIND:
         return unreadable
     body = describe_body(message, _rebuild_for_display)[: 2 * _MAX_LINE_CHARACTERS]
-    return f"{place.src} -> {place.dst or '*'}  {re.sub(r'\n *', ' ', body)}"  # arrays span several lines
+    sender = names.get(place.src, place.src)
+    receiver = "*" if place.dst is None else names.get(place.dst, place.dst)
+    return f"{sender} -> {receiver}  {re.sub(r'\n *', ' ', body)}"  # arrays span several lines
 
 
 class _Shown(str):
