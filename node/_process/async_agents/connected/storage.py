@@ -46,27 +46,15 @@ class DiskStoreWithTime(DiskStore):
 
 
 class GuardedStore(Store):
-    """A ``node.store`` that asks its driver before each change, and tells it of each write that it refuses.
+    """A ``node.store`` that calls ``require_usable`` before each change, which raises if it would be lost."""
 
-    Args:
-        require_usable: raises if a change could not be saved.
-        on_refusal: called with the error that is about to be raised.
-    """
-
-    def __init__(
-        self, port: Port, require_usable: Callable[[], None], on_refusal: Callable[[Exception], None]
-    ) -> None:
+    def __init__(self, port: Port, require_usable: Callable[[], None]) -> None:
         super().__init__(port.stored, port.report_store_change, port.wire)
         self._require_usable = require_usable
-        self._on_refusal = on_refusal
 
     def __setitem__(self, key: Hashable, value: object) -> None:
         self._require_usable()
-        try:
-            super().__setitem__(key, value)
-        except (TypeError, ValueError) as error:
-            self._on_refusal(error)
-            raise
+        super().__setitem__(key, value)
 
     def __delitem__(self, key: Hashable) -> None:
         self._require_usable()

@@ -1,0 +1,214 @@
+"""An exception that fails a simulation ends the block and drops its step, and a handled one does neither."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+import vicinal
+from tests.deploy.connect.plant import WAIT
+from vicinal.node._process.async_agents.connected import task_watch
+
+pytestmark = [pytest.mark.broker, pytest.mark.usefixtures("quick")]
+SLOW = 0.02  # seconds, which are thousands of turns of the event loop
+
+
+@pytest.fixture
+def join(nats, tmp_path):
+    return lambda: nats.join("a", store=tmp_path / "state")
+
+
+@pytest.fixture
+def patient(monkeypatch):
+    """Let no limit release a step, or fail a task."""
+    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", 2 * WAIT)
+    monkeypatch.setattr(task_watch, "RETRIEVAL_SECONDS", 2 * WAIT)
+
+
+def simulate(agent):
+    """Return the messages that the neighbour of this agent gets in a simulation."""
+
+    async def either(node):
+        if node.id == "a":
+            return await agent(node)
+        async for message in node:
+            received.append(message.body)  # noqa: PERF401 (the loop never ends)
+
+    received = []
+    vicinal.Simulation([("a", "b")], either, duration=5).run()
+    return received
+
+
+async def fail_halfway(node):
+    node.store["first"] = 1
+    await asyncio.sleep(SLOW)
+    node.store["first"] = 2
+    node.send("b", "both are saved")
+    node.store["second"] = node.rules["absent"]
+
+
+@contextlib.asynccontextmanager
+async def slow_resource():
+    try:
+        yield
+    finally:
+        await asyncio.sleep(SLOW)
+
+
+async def hold_resource():
+    async with slow_resource():
+        await asyncio.Event().wait()
+
+
+async def as_a_task(node):
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(hold_resource())
+        tasks.create_task(fail_halfway(node))
+
+
+async def beside_a_task(node):
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(hold_resource())
+        await fail_halfway(node)
+
+
+async def in_nested_groups(node):
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(beside_a_task(node))
+
+
+async def as_a_task_of_a_slow_body(node):
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(fail_halfway(node))
+        await hold_resource()
+
+
+async def in_gather(node):
+    async with slow_resource():
+        await asyncio.gather(fail_halfway(node))
+
+
+async def before_finally(node):
+    try:
+        await fail_halfway(node)
+    finally:
+        await asyncio.sleep(SLOW)
+
+
+async def in_a_resource(node):
+    async with slow_resource():
+        await fail_halfway(node)
+
+
+async def raised_anew(node):
+    try:
+        await fail_halfway(node)
+    except KeyError:
+        await asyncio.sleep(SLOW)
+        raise
+
+
+async def awaited_late(node):
+    task = asyncio.create_task(fail_halfway(node))
+    await asyncio.sleep(3 * SLOW)
+    await task
+
+
+async def never_awaited(node):
+    task = asyncio.create_task(fail_halfway(node))
+    await asyncio.Event().wait()
+    del task
+
+
+REACH_THE_CALLER = [
+    as_a_task,
+    beside_a_task,
+    in_nested_groups,
+    as_a_task_of_a_slow_body,
+    in_gather,
+    before_finally,
+    in_a_resource,
+    raised_anew,
+    awaited_late,
+]
+
+
+@pytest.mark.parametrize("agent", [*REACH_THE_CALLER, never_awaited])
+async def test_an_unhandled_exception_ends_the_block_and_drops_its_step(join, nats, agent, monkeypatch):
+    with pytest.raises(vicinal.Failure, match="KeyError"):
+        simulate(agent)
+    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", WAIT)
+    monkeypatch.setattr(task_watch, "RETRIEVAL_SECONDS", SLOW if agent is never_awaited else WAIT)
+    async with asyncio.timeout(WAIT), nats.join("b") as b:
+        with pytest.RaisesGroup(KeyError, allow_unwrapped=True, flatten_subgroups=True):
+            async with join() as node:
+                await agent(node)
+        async with join() as node:
+            assert dict(node.store) == {"first": 1}
+            node.send("b", "restarted")
+            assert await b.receive() == ("a", "restarted")
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("failing", REACH_THE_CALLER)
+async def test_a_step_takes_effect_as_in_a_simulation_if_its_exception_is_handled(join, nats, failing):
+    async def agent(node):
+        with contextlib.suppress(KeyError):
+            await failing(node)
+
+    async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
+        await agent(node)
+        assert [(await b.receive()).body] == simulate(agent) == ["both are saved"]
+    async with join() as node:
+        assert dict(node.store) == {"first": 2}
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("go_on", [lambda node: node.receive(), lambda node: node.call("b", "help")])
+async def test_a_handler_that_uses_the_node_does_not_wait_for_itself(join, nats, go_on):
+    async def answer():
+        async for message in b:
+            b.reply(message, "yes")
+
+    async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
+        answering = asyncio.create_task(answer())
+        try:
+            await fail_halfway(node)
+        except KeyError:
+            assert "yes" in await go_on(node)
+        answering.cancel()
+
+
+async def test_a_handler_that_never_ends_does_not_silence_the_node(join, nats, monkeypatch):
+    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", SLOW)
+    async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
+        try:
+            await fail_halfway(node)
+        except KeyError:
+            assert await asyncio.create_task(b.receive()) == ("a", "both are saved")
+
+
+async def die_on_a_message(node):
+    node.rules[(await node.receive()).body]
+
+
+async def test_a_listener_that_dies_unnoticed_ends_the_block(nats, monkeypatch):
+    monkeypatch.setattr(task_watch, "RETRIEVAL_SECONDS", SLOW)
+    with pytest.raises(KeyError, match="catch the exception in the task, or await the task"):  # noqa: PT012
+        async with asyncio.timeout(WAIT), nats.join("a") as node:
+            listener = asyncio.create_task(die_on_a_message(node))
+            node.send("a", "absent")
+            await asyncio.Future()
+    assert listener.done()
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("is_awaited", [False, True])
+async def test_the_end_of_the_block_raises_what_nobody_has_retrieved(nats, is_awaited):
+    with contextlib.nullcontext() if is_awaited else pytest.raises(KeyError, match="absent"):
+        async with nats.join("a") as node:
+            listener = asyncio.create_task(die_on_a_message(node))
+            node.send("a", "absent")
+            await asyncio.wait([listener])
+            if is_awaited:
+                await asyncio.gather(listener, return_exceptions=True)
