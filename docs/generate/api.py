@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _PAGES = {
     "runner": (
         "Running from Python",
-        "See [From Python](../guides/python.md) for examples.",
+        "See [From Python](../guides/running.md#run-from-python) for examples.",
         """
         run runner.api.Options Result compose sweep plot plot_sweep open_run *
         runner.judge.facts.RunStatistics errors.Interrupted node.secret_values.SecretValues
@@ -49,7 +49,7 @@ _PAGES = {
     ),
     "protocols": (
         "Protocols",
-        "See [Write a protocol](../guides/protocol.md). `shapes` is under [Mechanisms](mechanisms.md).",
+        "See [the guide](../index.md#a-first-algorithm). `shapes` is under [Mechanisms](mechanisms.md).",
         "node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.protocol.block.vectorised",
     ),
     "agents": (
@@ -77,7 +77,7 @@ _PAGES = {
     ),
     "testing": (
         "Testing",
-        "See [Mechanisms](../guides/adding-a-mechanism.md) and [Protocols](../guides/protocol.md#test-it).",
+        "See [Mechanisms](../guides/adding-a-mechanism.md) and [Protocols](../index.md#test-it).",
         """
         mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.samples
         runner.testing.assert_same_in_all_modes runner.pytest_plugin.embedded_broker
