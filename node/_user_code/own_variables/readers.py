@@ -186,17 +186,32 @@ def _list_later_uses(code: CodeType, offset: int) -> list[Use]:
     instructions = list(dis.get_instructions(code))
     jumps = (x for x in instructions if x.opname == "JUMP_BACKWARD" and x.offset > offset)
     start = min([offset, *(jump.argval for jump in jumps)])
+    earlier = [x for x in instructions if x.offset < start]
     later = [x for x in instructions if x.offset >= start]
-    positions = {(x.positions.lineno, x.positions.col_offset) for x in later if x.positions}
-    inner = {y for x in later if type(x.argval) is CodeType for y in list_nested_code(x.argval)}
-    uses = list_uses(code)
-    found = [
+    return _list_uses_in(code, later) + _list_uses_of_open_blocks(code, earlier, later)
+
+
+def _list_uses_in(code: CodeType, instructions: Sequence[dis.Instruction]) -> list[Use]:
+    """Return the uses in these instructions and in the code that they define, and those without a site."""
+    positions = {(x.positions.lineno, x.positions.col_offset) for x in instructions if x.positions}
+    inner = {y for x in instructions if type(x.argval) is CodeType for y in list_nested_code(x.argval)}
+    return [
         use
-        for use in uses
+        for use in list_uses(code)
         if use.site is None or (use.site[1] in positions if use.site[0] is code else use.site[0] in inner)
     ]
-    # When a `with` block ends, its context manager may read its arguments and the target of `as`.
+
+
+def _list_uses_of_open_blocks(
+    code: CodeType, earlier: Sequence[dis.Instruction], later: Sequence[dis.Instruction]
+) -> list[Use]:
+    """Return the uses in the ``with`` lines of the blocks that begin ``earlier`` and end ``later``.
+
+    When such a block ends, its context manager may read its arguments and the target of ``as``.
+    """
+    entered = {x.line_number for x in earlier if x.opname == "LOAD_SPECIAL"}
     exits = {x.line_number for x in later if x.opname == "CALL"}
-    entered = {x.line_number for x in instructions if x.opname == "LOAD_SPECIAL" and x.offset < start}
-    on_lines = (x for x in uses if x.site and x.site[0] is code and x.site[1][0] in entered & exits)
-    return found + [use._replace(tail="?") if use.assigns else use for use in on_lines]
+    on_lines = (
+        x for x in list_uses(code) if x.site and x.site[0] is code and x.site[1][0] in entered & exits
+    )
+    return [use._replace(tail="?") if use.assigns else use for use in on_lines]

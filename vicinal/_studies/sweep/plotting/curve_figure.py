@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from vicinal._show.figures.canvas import FigureStyle
     from vicinal._studies.sweep.plotting.key_roles import Facet, Series
-    from vicinal._studies.sweep.plotting.panel_grid import Arrangement
+    from vicinal._studies.sweep.plotting.panel_grid import Arrangement, LegendGroup
     from vicinal._studies.sweep.running.cell import MetricsRow
 
 _PANEL_INCHES = 3.4
@@ -81,10 +81,7 @@ def build_curve_figure(
     if not metrics:  # an axis against itself shows nothing
         curves = [name for name in curves if name not in axes or not is_world_axis(name)] or curves
     axes = axes or ["seconds" if _count_runs_without_axis(rows, curves, "rounds") else "rounds"]
-    for x in axes:
-        rows = keep_curves_on_axis(rows, x)
-        if lacking := _count_runs_without_axis(rows, curves, x):
-            raise UserError(f"x {x}: {lacking} of {len(rows)} runs have no {x}; {_HOW_TO_GET[x]}")
+    rows = _keep_curves_on_axes(rows, curves, axes)
     layout = arrangement.lay_out(rows, keys)
     layout.require_room()
     facets = layout.split(rows, lambda row: row)
@@ -100,25 +97,51 @@ def build_curve_figure(
     notes = []
     names_each_line = not (grid.has_facets or layout.roles["style"])
     if names_each_line:
-        labels = [_name_line(series, curves) for series in facets[0].series]
-        groups = [[(handle, label) for (handle, _), label in zip(groups[0], labels, strict=True)]]
+        groups = [_relabel_lines(groups[0], facets[0], curves)]
     if names_each_line and style.headline:
         for [panel], painter in zip(grid.blocks, painters, strict=True):
             painter.write_caption(panel)
     elif not names_each_line:
         notes = _list_notes(painters, rows, curves, style.headline)
-    if grid.has_facets:
-        notes += dict.fromkeys(
-            note for name, x in subjects for row in rows for note in read_thinning(row, x, name).list_notes()
-        )
-    else:
-        for [panel], (name, x) in zip(grid.blocks, subjects, strict=True):
-            note_thinning(panel, [read_thinning(row, x, name) for row in rows])
+    notes += _note_thinned_curves(grid, rows, subjects)
     notes += layout.notes
     if notes:
         grid.add_footnote("; ".join(notes))
     grid.finish(grid.add_legend(groups, grid.gather_keys()), grid.inches)
     return grid.figure
+
+
+def _keep_curves_on_axes(
+    rows: Sequence[MetricsRow], curves: Sequence[str | None], axes: Sequence[str]
+) -> Sequence[MetricsRow]:
+    """Apply ``keep_curves_on_axis`` for each axis. Raise ``UserError`` if some run lacks one."""
+    for x in axes:
+        rows = keep_curves_on_axis(rows, x)
+        if lacking := _count_runs_without_axis(rows, curves, x):
+            raise UserError(f"x {x}: {lacking} of {len(rows)} runs have no {x}; {_HOW_TO_GET[x]}")
+    return rows
+
+
+def _relabel_lines(group: LegendGroup, facet: Facet[MetricsRow], curves: Sequence[str | None]) -> LegendGroup:
+    """Return the legend's entries, each with the full name of its line."""
+    labels = [_name_line(series, curves) for series in facet.series]
+    return [(handle, label) for (handle, _), label in zip(group, labels, strict=True)]
+
+
+def _note_thinned_curves(
+    grid: PanelGrid, rows: Sequence[MetricsRow], subjects: Sequence[tuple[str | None, str]]
+) -> list[str]:
+    """Note in each panel how its curve was thinned. With facets, return the notes for the footnote instead.
+
+    Args:
+        subjects: the curve and the axis of each block of panels.
+    """
+    if grid.has_facets:
+        thinnings = [read_thinning(row, x, name) for name, x in subjects for row in rows]
+        return list(dict.fromkeys(note for thinning in thinnings for note in thinning.list_notes()))
+    for [panel], (name, x) in zip(grid.blocks, subjects, strict=True):
+        note_thinning(panel, [read_thinning(row, x, name) for row in rows])
+    return []
 
 
 def _draw_block(

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from matplotlib.legend import Legend
 
-    from vicinal._studies.sweep.plotting.key_roles import Series
+    from vicinal._studies.sweep.plotting.key_roles import KeyLayout, Series
     from vicinal._studies.sweep.plotting.panel_grid import Arrangement, LegendGroup
     from vicinal._studies.sweep.plotting.statistics import MeanEstimate, ParameterGroup
 
@@ -100,13 +100,8 @@ def build_metric_figure(
         for first, *_ in grid.blocks[1:]:
             first.sharex(grid.panels[0])
     for block, metric in zip(grid.blocks, metrics, strict=True):
-        label = (labels or {}).get(metric) or _name_metric(metric, rows)
-        if metric == "distance" and (divisor := describe_error_scale(rows)):
-            label += f"\n({divisor})"
-        _draw_block(block, metric, label, by_facet, x_axis, style.scale)
-    panel_inches = (
-        estimate_margins(grid.panels).panel if grid.is_own else canvas.axes_size_inches(grid.panels[0])[0]
-    )
+        _draw_block(block, metric, _label_metric(metric, rows, labels), by_facet, x_axis, style.scale)
+    panel_inches = _measure_panel_width(grid)
     has_log_values = all(axes.get_yscale() == "log" for axes in grid.panels)
     for axes in grid.panels:
         x_axis.draw(axes, panel_inches, has_log_values=has_log_values)
@@ -119,12 +114,38 @@ def build_metric_figure(
     if grid.is_own and style.headline:
         title = _write_title(name, summary, metrics, interval, unit)
         grid.figure.suptitle(title.replace("$", r"\$"), fontsize="medium")
-    notes = list(layout.notes)
-    if (drawn := sum(len(line.members) for lines in by_facet for line in lines)) < len(summary):
-        notes.append(f"Only the first {drawn} of {len(summary)} combinations are drawn.")
-    if notes:
+    if notes := _list_footnotes(layout, by_facet, len(summary)):
         grid.add_footnote("; ".join(notes))
+    _finish_with_legend(grid, layout, panel_inches)
+    return grid.figure
 
+
+def _label_metric(metric: str, rows: Sequence[dict[str, Any]], labels: Mapping[str, str] | None) -> str:
+    """Return the label of a metric's vertical axis. ``labels`` replaces the names of some metrics."""
+    label = (labels or {}).get(metric) or _name_metric(metric, rows)
+    if metric == "distance" and (divisor := describe_error_scale(rows)):
+        label += f"\n({divisor})"
+    return label
+
+
+def _measure_panel_width(grid: PanelGrid) -> float:
+    """Return the width of one panel, in inches."""
+    if grid.is_own:
+        return estimate_margins(grid.panels).panel
+    return canvas.axes_size_inches(grid.panels[0])[0]
+
+
+def _list_footnotes(layout: KeyLayout, by_facet: Sequence[Sequence[_Line]], combinations: int) -> list[str]:
+    """Return the layout's notes, and one more if the lines leave out some combinations of parameters."""
+    notes = list(layout.notes)
+    drawn = sum(len(line.members) for lines in by_facet for line in lines)
+    if drawn < combinations:
+        notes.append(f"Only the first {drawn} of {combinations} combinations are drawn.")
+    return notes
+
+
+def _finish_with_legend(grid: PanelGrid, layout: KeyLayout, panel_inches: float) -> None:
+    """Add the legend, and lay out the figure with room for it and for the marks above the panels."""
     above = []
     for block in grid.blocks:
         above += [_MARK_ROW_INCHES * max(len(_list_marked_lines(axes)) for axes in block)] * len(block)
@@ -138,7 +159,6 @@ def build_metric_figure(
     elif groups or rules:
         legend = grid.add_legend(groups, rules)
     grid.finish(legend, _MIN_PANEL_INCHES, above)
-    return grid.figure
 
 
 def _write_title(
