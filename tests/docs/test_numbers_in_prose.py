@@ -75,11 +75,34 @@ def test_an_accepted_error_passes(overrides, passes):
     assert "you expect `[2000, 0.5]`, and your function returns 0.5015" in read("mechanisms/accuracy.md")
 
 
+@pytest.mark.parametrize(("error", "passes"), [(0.5, True), (2, False)])
+def test_a_mean_of_clocks_must_be_right_to_a_thousandth_of_their_range(error, passes):
+    start = 1.7e9
+    answers = {"rules": {"answer": start + 500 + error}, "expected": start + 500}
+    assert run(PAIR, return_the_answer, private={0: start, 1: start + 1000}, **answers).passed == passes
+    assert "start 1,000 s apart must agree with their mean to 1 s" in read("mechanisms/accuracy.md")
+
+
+@pytest.mark.parametrize(("error", "passes"), [(0.05, True), (30, False)])
+def test_a_scale_of_one_gives_time_stamps_in_a_dict_a_tolerance_in_seconds(error, passes):
+    start = 1.7e9
+    result = run(
+        PAIR,
+        return_the_answer,
+        private={0: {"time": start}, 1: {"time": start + 1000}},
+        rules={"answer": start + 500 + error},
+        expected=start + 500,
+        overrides={"stopping.scale": 1, "stopping.tolerance": 0.1},
+    )
+    assert result.passed == passes
+    assert "set `stopping.scale = 1`. The tolerance is then in seconds" in read("mechanisms/accuracy.md")
+
+
 def test_a_stated_tolerance_of_a_mean_is_absolute():
     inputs = {0: 0, 1: 0, 2: 10_000}  # a relative tolerance would allow an error of 1,000
     result = run(nx.path_graph(3), "consensus", private=inputs, overrides={"stopping.tolerance": 0.1})
     assert list(result.values.values()) == pytest.approx([10_000 / 3] * 3, abs=0.1)
-    assert "each agent ends within 0.1 of the mean" in read("mechanisms/accuracy.md")
+    assert "each agent ends within 0.1 of the mean" in read("mechanisms/consensus.md")
 
 
 @pytest.mark.parametrize(("tolerance", "passes"), [(None, True), (1e-6, False), (1e-4, False), (0.01, True)])
