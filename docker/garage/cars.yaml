@@ -1,4 +1,4 @@
-# The garage with cars whose chargers pause below 6 A; see docs/operation/standing.md. Start it with:
+# The garage with cars whose chargers pause below 6 A; see docker/README.md. Start it with:
 #
 #     docker compose -f compose.yaml -f cars.yaml up
 

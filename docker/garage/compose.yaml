@@ -1,4 +1,4 @@
-# A standing network of four owners that runs until it is taken down; see docs/operation/standing.md.
+# A standing network of four owners that runs until it is taken down; see docker/README.md.
 # This file contains no secrets. The service `setup` generates them. Start the project with:
 #
 #     docker compose up

@@ -1,4 +1,4 @@
-"""Draw study.png, the figure of the example in docs/operation/standing-mechanisms.md.
+"""Draw study.png, the figure of the example in docs/operation/standing.md.
 
 python docs/pictures/study.py
 """

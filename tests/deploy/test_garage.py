@@ -18,7 +18,7 @@ import yaml
 from tests.deploy.conftest import DEMOS, TREE
 from tests.deploy.test_docker import WAIT
 from tests.deploy.test_docker import engine as engine
-from tests.docs.blocks import DOCS, blocks
+from tests.docs.blocks import blocks
 from vicinal._standing.files.network import load_network
 
 GARAGE = DEMOS / "garage"
@@ -63,7 +63,7 @@ def test_the_documented_commands_have_the_documented_effects(engine):
         "COMPOSE_FILE": os.pathsep.join(files),
         "VICINAL_PAGE_PORT": "0",
     }
-    documented = [command for block in blocks(DOCS / "operation/standing.md") for command in block.commands()]
+    documented = [command for block in blocks(GARAGE.parent / "README.md") for command in block.commands()]
 
     def execute(command):
         done = subprocess.run(

@@ -78,4 +78,4 @@ def test_a_standing_network_counts_the_limits_of_a_car_against_its_need():
     inputs = {"a": car(20, 3, measured=START - 3 * HOUR), "b": load(0)}
     proposals, _ = decide(garage({"a": 6, "b": 6}, periods=3), inputs, lambda member, number: (4.0,))
     needed = proposals["a"].result["energy"]
-    assert f"a limit of 4 kW, this car thus needs {needed:g} kWh." in read("operation/standing-mechanisms.md")
+    assert f"a limit of 4 kW, this car thus needs {needed:g} kWh." in read("operation/standing.md")

@@ -14,7 +14,7 @@ import pytest
 
 from tests.standing.adapters.support import START, latest, make_network, start
 from tests.standing.adapters.test_horizon import car, garage
-from tests.standing.adapters.test_repeated import HUB, LINKS, MARKET, PLAYERS, ROOT, TYPES
+from tests.standing.adapters.test_repeated import HUB, LINKS, MARKET, PLAYERS, TYPES
 from vicinal._standing.files.network import load_network
 from vicinal._standing.member.mechanism_interface import InputError
 from vicinal.interface.errors import ScenarioError
@@ -230,12 +230,24 @@ def test_only_the_private_file_names_code_and_updates_read_no_file(path, monkeyp
     assert "never_imported" not in sys.modules
 
 
-def test_the_documented_garage_plans_the_cheap_night(path):
-    public, private = re.findall(
-        r"```toml\n(.*?)```", (ROOT / "docs/operation/standing-mechanisms.md").read_text(), re.S
-    )
-    path.write_text(public)
-    (own := path.with_name("car.toml")).write_text(private)
+GARAGE_WITH_TARIFF = """
+name = "garage"
+topology = { nodes = ["a", "b"], edges = [["a", "b"]] }
+fallback = { a = 6, b = 6 }
+decisions = { interval = 900, guard = 10 }
+
+[environment]
+kind = "convex"
+periods = 56
+limits.grid.upper = 12
+tariff = { start = 2027-01-01T00:00:00+01:00, every = 21600, values = [0.2, 0.3, 0.3, 0.4], repeat = true }
+"""
+
+
+def test_a_garage_with_a_tariff_plans_the_cheap_night(path):
+    path.write_text(GARAGE_WITH_TARIFF)
+    own = path.with_name("car.toml")
+    own.write_text('device = "vehicle"\nenergy = 20\npower = 11\ndepart = 2027-01-06T07:00:00+01:00\n')
     with start(load_network(path), {"a": own, "b": own}) as world:
         world.run(1)
         assert sum(latest(world)["a"].result["plan"][20:44]) / 4 == pytest.approx(20, abs=0.05)

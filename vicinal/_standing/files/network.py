@@ -1,6 +1,6 @@
 """Read the public configuration file of a standing network, which repeats a mechanism at fixed intervals.
 The file is a scenario without private inputs, plus the tables ``decisions``, ``fallback``, ``turns`` and
-``keys``. See docs/operation/standing-mechanisms.md.
+``keys``. See docs/operation/standing.md.
 """
 
 import copy
@@ -103,11 +103,41 @@ class _DecisionsSection(BaseModel):
     and ``tariff``. Only the initial input can name a class or function, which is searched beside its file. An
     update cannot pass new text, such as a file name, to your code.
 
-    Without ``[fallback]``, a decision's ``result`` has ``allocation_names`` for named goods or alternatives.
+    With ``[fallback]``, the participants divide the sum of their fallback shares, and other capacity is never
+    used. A member pays the price for what it gets beyond its fallback share. If the demands for a good do not
+    fit even at ``price_cap``, each member keeps what it demands of its fallback share. The rest is divided in
+    proportion to the unmet demands.
+
+    Without ``[fallback]``, a decision's ``result`` is what the agent returns in a single run. It has
+    ``allocation_names`` for named goods or alternatives.
+
+    No member sees all inputs. So a problem such as too few suppliers makes the decision fall back, and
+    nothing checks the penalty weights of a network mechanism. For ``unicast``, a member's rate must stay
+    below limit / coefficient on every link of its route. Your own environment's ``build`` receives copies of
+    the owner's entry in place of the others, so one agent's input must not depend on them.
+
+    ``clearing`` plans ``periods`` intervals ahead. Only the first becomes a limit and is paid for.
+
+    - The agent carries a car's ``energy`` and a room's ``start`` forward. Each input with such a value is a
+      new reading, unless ``measured`` gives the time of an old one. Moving a future departure keeps the
+      estimate. A room can fall below ``low`` by the heat of one ``guard``.
+    - Batteries and generators are allowed only without ``[fallback]``, and nothing is then paid or carried
+      forward. A ``program`` or ``model`` carries no state, and the decision falls back if it plans to supply.
+    - A car that leaves after the end of the plan asks for a proportional part of its energy.
+    - ``min_power`` needs a ``price_cap``. With a cap, an impossible request counts as the largest possible
+      one. Each car gets a basic amount first, unless the coefficients in one limit differ over threefold.
+    - Without a cap, a car gets its energy if a plan that covers all departures is feasible. This assumes that
+      the others are cars and constant loads, that no input changes, and that every decision is confirmed. An
+      infeasible plan has ``verdict.feasible = false`` and no payments, and is divided like a good at its cap.
+
+    A load that nobody controls can release power by a forecast, which is an input with ``expires``. It must
+    bound the load until ``guard`` after every interval that is decided with it. For goods, a forecast is
+    ``floor`` and ``ceiling``, in multiples of ``step``. For ``clearing``, it is ``device = "load"``.
 
     A time series needs a zone, and takes only a number as ``add`` if it repeats. A member's input can hold
     ``values`` or a table of times, but no file. Bare lists and period numbers count from the start of each
-    horizon.
+    horizon. Every member needs a copy of the network's tariff file. Beyond its ends, the first and last
+    prices continue, and a decision's ``result`` has ``tariff_ended``.
     """
 
     model_config = Section.model_config

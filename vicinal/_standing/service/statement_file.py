@@ -1,4 +1,15 @@
-"""Write and read statements: JSON files with one member's payments in a period, without private inputs."""
+"""Write and read statements: JSON files with one member's payments in a period, without private inputs.
+
+A statement is an object with ``"kind": "vicinal statement"``, ``"format": 1`` and the keys of ``_Contents``:
+
+- ``network``, ``member``, ``interval`` and ``resources`` are those of the ledger.
+- ``since`` and ``until`` give the period, as ISO times with an offset.
+- ``known_members`` and ``step`` are all members and the largest step of the member's network files.
+- ``decisions`` has a ``_Row`` for each interval that the member recorded.
+
+A row's keys are those of ``Decision``, but a fallback has no price or payment. ``payments`` is the sum of all
+payments as the vote counted it, and ``imbalance`` is what the mechanism means that sum to be.
+"""
 
 import bisect
 import json
