@@ -13,6 +13,7 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
+from vicinal._results.record.journal import trace_file
 from vicinal._results.record.run_files.stored_code import load_for_display
 from vicinal.errors import RunFailed
 
@@ -271,7 +272,7 @@ def test_the_example_of_a_line_in_a_trace_is_what_a_run_writes(tmp_path):
 
     line = '["a",0,0,"send",["b"],"","7","",null]'
     assert line in read_trace("prompt")
-    assert line in read("reference/run-directory.md")
+    assert line in trace_file.__doc__
     assert line.replace('"",null', '":2",null') in read_trace("delayed", links={"delay": 2})
 
 

@@ -1,7 +1,8 @@
 """The file ``expected.json``, with the expected answer for the agents that stayed until the end of a run.
 
 ``resolved.json`` has the answer for all agents, and a script's function cannot be loaded later. Without this
-file, a stored run was judged by that first answer.
+file, a stored run was judged by that first answer. The file has the keys ``format``, ``departed`` for the
+agents that did not stay, and ``answer``.
 """
 
 from typing import TYPE_CHECKING

@@ -1,4 +1,27 @@
-"""Write ``trace.jsonl``, and check its lines. The manual's reference describes the format."""
+"""Write ``trace.jsonl``, and check its lines.
+
+The file begins with ``{"format": 1}``, or 2 with ``links``, and a judged run ends it with ``{"end": true}``.
+The other lines are ``[agent, epoch, round or seconds, what, ...]``. They are unsorted, and may repeat after a
+restart. ``what`` decides the further fields:
+
+- ``send``: the receivers, kind, body and message number. In rounds, ``""`` for a broadcast or ``"direct"``
+  replaces the number, and the Unix time or null follows. With ``links``, that text may end in ``:lost`` or
+  ``:DELAY``.
+- ``arrive``, ``held``, ``copied`` (only a duplicate is held) and ``lost``: the sender and the number, and
+  for ``lost`` the known cause.
+- ``round``, only with ``links``: the agent's kind in this round.
+- ``state``: the names and texts of the whole state. After a ``Say`` without ``record``, the entry
+  ``(recorded in round)`` dates the values.
+- ``start``: the Unix time, or null in a simulation.
+- ``fault``: the kind, a text, and a map with ``lasts`` and ``links``. The kind ``return`` adds ``value``.
+  The agent may be null.
+- ``cut``: none. The agent's process has used its share of ``record.trace``, which is divided among the
+  processes in proportion to their agents' links. The page and the tables end at the first ``cut``.
+
+If the agent ``a`` broadcasts the number 7 to ``b`` in round 0 of a run in lockstep, the line is
+``["a",0,0,"send",["b"],"","7","",null]``. The first ``""`` is the message's kind, and the second marks a
+broadcast. If ``links`` delays the message by 2 rounds, the second becomes ``":2"``.
+"""
 
 import json
 import os

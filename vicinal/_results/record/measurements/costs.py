@@ -1,6 +1,7 @@
 """Write and read ``costs.parquet``, which holds what each agent's protocol function sent in each round.
 
 The costs have a file of their own, so that they are neither among the recorded names nor in the exports.
+Its rows are those of the last epoch, and a replayed round counts once.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping

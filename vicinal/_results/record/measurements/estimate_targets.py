@@ -1,4 +1,7 @@
-"""The expected answer as the recorder has it, to reduce each long estimate to its error."""
+"""The expected answer as the recorder has it, to reduce each long estimate to its error.
+
+The run directory holds it as ``estimate-targets.npz`` until the run has finished.
+"""
 
 import contextlib
 import sys

@@ -1,4 +1,9 @@
-"""The file in which a run in processes keeps the operations of its async agents."""
+"""The file in which a run in processes keeps the operations of its async agents.
+
+A run with a ``linearizable`` condition or ``mechanism.history`` writes it, also after a failure. It is a
+MessagePack map with ``format`` and ``operations``, each with the fields of ``Operation``. An array is a
+tuple, unless it begins with a tag such as ``"vicinal:list"``, or with ``"vicinal:object"`` and a type's name.
+"""
 
 from collections.abc import Callable, Iterable
 from pathlib import Path

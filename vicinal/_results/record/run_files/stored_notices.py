@@ -1,4 +1,7 @@
-"""Store the cases of a run's notices in ``result.json``, beside their texts, and read them again."""
+"""Store the cases of a run's notices in ``result.json``, beside their texts, and read them again.
+
+The key ``notice_cases`` marks the notices that stand for an unchecked pass or an incomplete record.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,5 +1,6 @@
 """Write and read ``view.json``, which holds a run's labels, targets and check results. With it, figures and
-the web page can display the run without importing the user's code.
+the web page can display the run without importing the user's code. A run of version 0.1 has no such file,
+and is displayed from ``result.json``.
 """
 
 import json

@@ -1,4 +1,7 @@
-"""Place the rounds of a record in time, on the clock that the run had."""
+"""Place the rounds of a record in time, on the clock that the run had.
+
+For a virtual run in rounds, ``virtual-clock.json`` holds the Unix time that the record gives to second 0.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
