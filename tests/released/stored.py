@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).parent
-NEWEST = HERE / "82f5ac64"
+NEWEST = HERE / "ec9d7ee8"
 
 
 def name_stored(path):

@@ -15,8 +15,11 @@ from vicinal._cli.entry_point import main
 
 RUNS = sorted(HERE.glob("*/runs/*"))
 FAILED_RUNS = sorted(file.parent for file in HERE.glob("*/failed/*/result.json"))
-# Checking a run of frames needs pandas, which `make test` does not install.
-CORE_RUNS = [run for run in RUNS if run.is_relative_to(NEWEST) and run.name != "frames"]
+# The other runs of these two releases need pandas for a check, which `make test` does not install.
+CORE_RUNS = [
+    NEWEST / "runs/lossy",
+    *(HERE / "82f5ac64/runs" / name for name in ("departed", "history", "known-types")),
+]
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
 
@@ -73,6 +76,47 @@ def test_values_and_states_come_back_with_their_types(tmp_path):
     copy_stored("82f5ac64/inputs", tmp_path)
     copy_stored("82f5ac64/runs", tmp_path / "runs")
     run_python("-c", READ_VALUES, folder=tmp_path)
+
+
+READ_MORE_VALUES = """
+import vicinal
+from more_types import is_whole
+
+assert is_whole(vicinal.open_run("runs/more-types").values[2])
+"""
+
+
+@pytest.mark.extended("starts another program")
+def test_frames_sparse_arrays_and_classes_of_attrs_come_back_whole(tmp_path):
+    copy_stored("ec9d7ee8/inputs", tmp_path)
+    copy_stored("ec9d7ee8/runs", tmp_path / "runs")
+    run_python("-c", READ_MORE_VALUES, folder=tmp_path)
+
+
+def check_in_another_program(name, folder):
+    """Return the lines of ``vicinal check`` for a stored run, by name."""
+    copy_stored(name, folder / "run")
+    output = run_python("-m", "vicinal", "check", "run", "--json", folder=folder)
+    return {line["name"]: line for line in json.loads(output)["lines"]}
+
+
+@pytest.mark.extended("starts another program")
+@pytest.mark.parametrize(("run", "check"), [("lossy", "replay"), ("operations", "has_operations")])
+def test_check_repeats_the_draws_of_links_and_reads_the_history(run, check, tmp_path):
+    assert check_in_another_program(f"ec9d7ee8/runs/{run}", tmp_path)[check]["verdict"] == "pass"
+
+
+def test_a_run_whose_code_uses_former_names_keeps_its_result():
+    result = vicinal.open_run(HERE / "a9859fba/former-names")
+    assert (result.passed, result.values) == (True, {10: 5, 2: 5})
+
+
+@pytest.mark.extended("starts another program")
+def test_check_says_which_former_name_keeps_it_from_repeating_a_run(tmp_path):
+    lines = check_in_another_program("a9859fba/former-names", tmp_path)
+    assert (lines["expected"]["verdict"], lines["replay"]["verdict"]) == ("pass", "not checked")
+    assert "version 0.22.0" in lines["replay"]["reason"]
+    assert "no attribute 'utility'" in lines["replay"]["reason"]
 
 
 def test_a_run_of_version_0_1_is_repeated_only_with_today_s_defaults(tmp_path, capsys):

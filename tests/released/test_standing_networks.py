@@ -11,6 +11,7 @@ from tests.standing.service.conftest import confirmed
 from tests.standing.service.conftest import make_garage as make_garage
 from vicinal._cli.entry_point import main
 from vicinal._standing.charger.record import read_record
+from vicinal._standing.member.ledger import Ledger
 from vicinal._standing.service.ledger_view import LedgerView
 
 RELEASE = HERE / "d8d0b335"
@@ -106,6 +107,17 @@ def test_a_stored_ledger_gives_the_rows_of_its_statement(release, member, tmp_pa
     stored = json.loads((HERE / release / f"statements/{member}.json").read_text())["decisions"]
     for old, new in zip(stored, found, strict=True):
         assert old.items() <= new.items()
+
+
+def test_a_stored_ledger_has_its_decisions_and_the_names_of_the_members(tmp_path, capsys):
+    members = copy_stored("ec9d7ee8/network/members", tmp_path / "members")
+    # The demands 7 - price and 9 - price add up to 12 at the price 2.
+    shares = [
+        (x["member"], x["share"]) for x in read_decisions(members, capsys) if x["status"] == "confirmed"
+    ]
+    assert sorted(shares) == [("Cafe_Sud", 5)] * 3 + [("b", 7)] * 3
+    with Ledger.read(members / "b/ledger.sqlite") as ledger:
+        assert ledger.names == {"Cafe_Sud": "Café Süd"}
 
 
 def test_a_stored_backup_restores(tmp_path, capsys):

@@ -78,6 +78,9 @@ async def resume(folder, stores):
         ("672c636e", "async", {"10": True, "2": True}),
         # These hold classes that were not declared, exact numbers, and dates and tuples as keys.
         ("82f5ac64", "async", {"10": True, "2": True}),
+        # These hold a class of attrs, a sparse array and a frame with two levels. Each agent hears 0 to 99.
+        ("ec9d7ee8", "rounds", {agent: [True, 4950, True] for agent in ("10", "2")}),
+        ("ec9d7ee8", "async", {"10": True, "2": True}),
     ],
 )
 async def test_a_user_s_agents_find_what_they_have_stored(release, stores, values, tmp_path):
