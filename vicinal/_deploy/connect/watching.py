@@ -17,7 +17,7 @@ from vicinal.node._values.instances import rebuild
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
-_MAX_LINE_CHARACTERS = 500  # a plain choice
+_MAX_LINE_CHARACTERS = 500  # arbitrary
 _ANY_SIZE = codec.FunctionFormat(codec.MAX_MESSAGE_MIB * codec.SIZE_LIMIT, typed_arrays=True)
 
 
