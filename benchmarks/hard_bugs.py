@@ -6,6 +6,8 @@ known that shows ``late-change-accepted``, which follows from reading the protoc
 
 import asyncio
 
+import networkx as nx
+
 from vicinal.agents import KeyValue, linearizable
 
 
@@ -270,13 +272,13 @@ PROTOCOLS = {
         register,
         {"duration": 8, "eventually": [linearizable(KeyValue())]},
     ),
-    "commit": ({"tm": ["p1", "p2"], "p1": ["p2"]}, commit, {"duration": 8, "always": [outcomes_agree]}),
+    "commit": (nx.complete_graph(["tm", "p1", "p2"]), commit, {"duration": 8, "always": [outcomes_agree]}),
     "snapshots": (
         {"leader": ["f1", "f2"]},
         snapshots,
         {"duration": 8, "always": [copies_are_whole_and_grow]},
     ),
-    "mirror": ({"witness": ["a", "b"], "a": ["b"]}, mirror, {"duration": 8, "always": [commits_agree]}),
+    "mirror": (nx.complete_graph(["witness", "a", "b"]), mirror, {"duration": 8, "always": [commits_agree]}),
 }
 BUGS = [
     ("register", "lease-checked-by-timer"),

@@ -618,7 +618,7 @@ def all_is_delivered(net):
     assert all(log == logs["n0"] for log in logs.values()), {name: len(log) for name, log in logs.items()}
 
 
-VIEWS = {"vs": ["s0", "s1", "c0", "c1"], "s0": ["s1", "c0", "c1"], "s1": ["c0", "c1"]}
+VIEWS = nx.Graph({"vs": ["s0", "s1", "c0", "c1"], "s0": ["s1", "c0", "c1"], "s1": ["c0", "c1"]})
 POLLED = nx.complete_graph(["detector", *WORKERS])
 
 
