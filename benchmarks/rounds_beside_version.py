@@ -1,6 +1,6 @@
 """Compare the CPU time of a plain program in rounds in this installation and in another.
 
-Sixteen agents average on a ring, and use nothing that version 0.14 lacks. The installations take turns.
+Sixteen agents average on a ring. The installations take turns.
 """
 
 import argparse

@@ -63,6 +63,15 @@ def measure_spread(values: Iterable[Any]) -> float:
     return float(np.ptp(np.array(list(values)), axis=0).max())
 
 
+def read_loss_and_delay(links: dict[str, Any]) -> tuple[float, int]:
+    """Return the chance that a message is lost, and its longest delay, for a system other than vicinal.
+
+    An edge that is down counts as two losses, each with its own draw.
+    """
+    _, delay = links.get("delay", (0, 0))
+    return links.get("loss", 1 - links.get("up", 1)), delay
+
+
 def find_next_health(health: int, infected_neighbours: int, draw: float) -> int:
     """Return an agent's state after a round of the epidemic, given a uniform number."""
     if health == SUSCEPTIBLE and draw >= (1 - INFECTION) ** infected_neighbours:

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.experiments import with_vicinal
-from benchmarks.experiments.cases import Case, Job, Values, prepare_loop
+from benchmarks.experiments.cases import Case, Job, Values, prepare_loop, read_loss_and_delay
 from vicinal.node.protocol import Heard
 
 if TYPE_CHECKING:
@@ -21,8 +21,7 @@ def step_generators(
     function: Callable[[Any], Any], graph: nx.Graph, inputs: Values, rounds: int, links: dict[str, Any]
 ) -> Values:
     """Return what a protocol function returns at each agent. All must return in the same round."""
-    loss = links.get("loss", 1 - links.get("up", 1))
-    _, delay = links.get("delay", (0, 0))
+    loss, delay = read_loss_and_delay(links)
     generator = random.Random(1)
     draw = generator.random
     neighbours = {i: list(graph[i]) for i in graph}

@@ -16,6 +16,7 @@ from benchmarks.experiments.cases import (
     Values,
     find_next_health,
     prepare_loop,
+    read_loss_and_delay,
 )
 
 if TYPE_CHECKING:
@@ -23,9 +24,8 @@ if TYPE_CHECKING:
 
 
 def average(graph: nx.Graph, x: Values, rounds: int, links: dict[str, Any]) -> Values:
-    """Move towards the neighbours. An edge that is down counts as two losses, each with its own draw."""
-    loss = links.get("loss", 1 - links.get("up", 1))
-    _, delay = links.get("delay", (0, 0))
+    """Move towards the neighbours."""
+    loss, delay = read_loss_and_delay(links)
     draw = random.Random(1).random
     mean = statistics.fmean(x.values())
     history: list[Values] = []

@@ -21,6 +21,7 @@ from benchmarks.experiments.cases import (
     Job,
     find_next_health,
     measure_spread,
+    read_loss_and_delay,
 )
 
 
@@ -136,14 +137,14 @@ AGENT_CLASSES = {"average": Averager, "push": Pusher, "track": Tracker, "vote": 
 
 
 class Experiment(mesa.Model):
-    """One run. An edge that is down counts as two losses, each with its own draw."""
+    """One run."""
 
     def __init__(self, case: Case, seed: int, loss: float, graph: nx.Graph | None = None) -> None:
         super().__init__(rng=seed)
         graph = graph or case.draw_graph(seed)
         self.loss = loss
         self.rounds = case.rounds
-        _, self.delay = case.links.get("delay", (0, 0))
+        _, self.delay = read_loss_and_delay(case.links)
         self.grid = Network(graph, capacity=1, random=self.random, layout=None)
         agent_class = AGENT_CLASSES[case.algorithm]
         for node, private in case.draw_inputs(graph, seed).items():
@@ -177,7 +178,8 @@ def prepare(case: Case) -> Job:
         return [row["spread"] for row in rows if row["RunId"] == 0][-1]
 
     def run() -> float:
-        model = Experiment(case, 1, case.links.get("loss", 1 - case.links.get("up", 1)), graph)
+        loss, _ = read_loss_and_delay(case.links)
+        model = Experiment(case, 1, loss, graph)
         model.run_model()
         model.datacollector.get_agent_vars_dataframe()
         return measure_spread(agent.x for agent in model.agents)

@@ -1,4 +1,4 @@
-"""The experiments as protocol functions. They use nothing that version 0.14 lacks."""
+"""The experiments as protocol functions."""
 
 import logging
 from functools import partial
