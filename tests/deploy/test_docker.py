@@ -11,7 +11,6 @@ import sysconfig
 import time
 import uuid
 import venv
-from importlib.metadata import version
 from math import inf
 from pathlib import Path
 from types import SimpleNamespace
@@ -22,7 +21,7 @@ import yaml
 from benchmarks.jobs import events
 from tests.deploy.conftest import TREE
 from tests.runner.launch import held
-from vicinal import run
+from vicinal import __version__, run
 from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal._results.record.journal import events as journal
 from vicinal.topologies import load_scenario
@@ -71,7 +70,7 @@ def skip_without_compose():
 def engine():
     """Skip the test unless Docker, Compose and the vicinal images are available."""
     skip_without_compose()
-    images = [f"vicinal-{kind}:{version('vicinal')}" for kind in ("agent", "recorder")]
+    images = [f"vicinal-{kind}:{__version__}" for kind in ("agent", "recorder")]
     skip_unless_docker_succeeds(["image", "inspect", *images], "the images: make images")
 
 
@@ -246,7 +245,7 @@ def test_a_project_runs_as_user_0_as_under_rootless_docker(play, tmp_path):
 @pytest.mark.parametrize("image", ["agent", "recorder"])
 def test_an_image_has_the_bytecode_of_the_standard_library(engine, image):
     code = "import asyncio, os; print(os.path.exists(asyncio.__spec__.cached))"
-    assert docker("run", "--rm", f"vicinal-{image}:{version('vicinal')}", "python", "-c", code) == "True"
+    assert docker("run", "--rm", f"vicinal-{image}:{__version__}", "python", "-c", code) == "True"
 
 
 def test_recorder_that_fails_at_startup_ends_the_run(play):

@@ -4,18 +4,18 @@ import os
 import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from importlib.metadata import version
 
 import pytest
 import yaml
 
 from tests.deploy.conftest import TREE
 from tests.deploy.test_docker import MOUNTS, WAIT, docker, engine, mount_read_only, override  # noqa: F401
+from vicinal import __version__
 from vicinal._deploy.compose.project import ComposeOptions, write_project
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(2 * WAIT), pytest.mark.usefixtures("engine")]
-IDLE = {"image": f"vicinal-agent:{version('vicinal')}", "command": ["sleep", "600"], "init": True}
+IDLE = {"image": f"vicinal-agent:{__version__}", "command": ["sleep", "600"], "init": True}
 
 
 @pytest.fixture

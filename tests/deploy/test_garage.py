@@ -9,7 +9,6 @@ import subprocess
 import time
 import urllib.request
 import uuid
-from importlib.metadata import version
 from urllib.parse import urlencode
 
 import pytest
@@ -19,6 +18,7 @@ from tests.deploy.conftest import DEMOS, TREE
 from tests.deploy.test_docker import WAIT
 from tests.deploy.test_docker import engine as engine
 from tests.docs.blocks import blocks
+from vicinal import __version__
 from vicinal._standing.files.network import load_network
 
 GARAGE = DEMOS / "garage"
@@ -43,7 +43,7 @@ def test_each_member_has_a_valid_input_and_mounts_only_its_own_volumes(folder):
 def test_the_images_are_current_and_only_the_page_is_published_on_loopback():
     broker = yaml.safe_load((TREE.parent / "compose.yaml").read_text())["services"]["broker"]["image"]
     built = {each["image"]: each["build"]["target"] for each in SERVICES.values() if "build" in each}
-    assert built == {f"vicinal-{target}:{version('vicinal')}": target for target in ("agent", "recorder")}
+    assert built == {f"vicinal-{target}:{__version__}": target for target in ("agent", "recorder")}
     assert {each["image"] for each in SERVICES.values()} == {*built, broker}
     ports = [(name, port) for name, each in SERVICES.items() for port in each.get("ports", ())]
     assert ports == [("page", "127.0.0.1:${VICINAL_PAGE_PORT:-8230}:8230")]

@@ -6,7 +6,6 @@ import shlex
 import subprocess
 import time
 import uuid
-from importlib.metadata import version
 
 import pytest
 import yaml
@@ -14,6 +13,7 @@ import yaml
 from tests.deploy.conftest import DEMOS
 from tests.deploy.test_docker import MOUNTS, WAIT
 from tests.deploy.test_docker import engine as engine
+from vicinal import __version__
 
 FILE = DEMOS / "services" / "compose.yaml"
 
@@ -21,7 +21,7 @@ FILE = DEMOS / "services" / "compose.yaml"
 def test_the_images_are_current_and_no_port_is_published():
     services = yaml.safe_load(FILE.read_text())["services"].values()
     built = {service["image"]: service["build"]["target"] for service in services if "build" in service}
-    assert built == {f"vicinal-{target}:{version('vicinal')}": target for target in ("agent", "recorder")}
+    assert built == {f"vicinal-{target}:{__version__}": target for target in ("agent", "recorder")}
     assert {service["image"] for service in services} == built.keys()
     assert not any("ports" in service for service in services)
 

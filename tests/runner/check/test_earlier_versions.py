@@ -238,3 +238,17 @@ def test_code_that_fails_under_todays_rules_does_not_fail_the_run(mechanism, cod
     done = command("check", "run")
     assert done.returncode == code, done.stdout + done.stderr
     assert text in " ".join((done.stdout + done.stderr).split())
+
+
+@pytest.mark.extended("starts two processes, because each reads the versions only once")
+def test_a_run_names_the_version_of_the_code_after_a_pull_into_an_editable_installation(monkeypatch):
+    stale = Path("site/vicinal-0.20.0.dist-info")
+    stale.mkdir(parents=True)
+    (stale / "METADATA").write_text("Name: vicinal\nVersion: 0.20.0\n")
+    monkeypatch.setenv("PYTHONPATH", str(stale.parent.resolve()), prepend=os.pathsep)
+    assert command("run", "star-9", "--lockstep", "--out", "run").returncode == 0
+    assert json.loads(Path("run/meta.json").read_text())["versions"]["vicinal"] == vicinal.__version__
+    shutil.copytree(POOL, "pool")
+    done = command("check", str(backdate(Path("pool"))))
+    assert done.returncode == 2
+    assert "cannot run the code that version 0.20.0 has stored" in " ".join(done.stderr.split())

@@ -140,7 +140,7 @@ def test_a_plain_change_is_refused_with_advice_that_works(change, cause, user_mo
     vicinal.sweep(**call)
     stored = read_folder("study")
     if not change:
-        monkeypatch.setattr(reuse, "version", lambda package: "9.0.0")
+        monkeypatch.setattr(reuse, "__version__", "9.0.0")
     with pytest.raises(vicinal.UserError, match=f"study: contains a sweep .*{cause}"):
         vicinal.sweep(**call | change, resume=True)
     assert read_folder("study") == stored

@@ -8,6 +8,7 @@ from importlib import metadata
 from operator import eq, ge, gt, le, lt, ne
 from pathlib import Path
 
+from vicinal import __version__
 from vicinal._base.system.installation import (
     advise_installing_cvxpy,
     can_install_cvxpy,
@@ -56,12 +57,11 @@ def check_packages() -> list[Diagnosis]:
     """
     try:
         requirements = metadata.requires("vicinal") or []
-        vicinal_version = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
         clone = Path(__file__).resolve().parents[3]
         command = install_command("--editable", str(clone))
         return [Diagnosis("vicinal", "broken", "is not installed", command=command)]
-    diagnoses = [Diagnosis("vicinal", "ok", vicinal_version)]
+    diagnoses = [Diagnosis("vicinal", "ok", __version__)]
     for requirement in requirements:
         match = _REQUIREMENT.match(requirement)
         assert match is not None, requirement

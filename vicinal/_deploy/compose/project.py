@@ -3,10 +3,10 @@
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal import __version__
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.system.portability import change_owner, current_owner
 from vicinal._caller.request import limits as _limits
@@ -365,7 +365,7 @@ def _build_document(
 
 def agent_and_recorder_images(prefix: str) -> tuple[str, str]:
     """Return the names of the agent image and the recorder image."""
-    return f"{prefix}-agent:{version('vicinal')}", f"{prefix}-recorder:{version('vicinal')}"
+    return f"{prefix}-agent:{__version__}", f"{prefix}-recorder:{__version__}"
 
 
 def generate_all_secrets(

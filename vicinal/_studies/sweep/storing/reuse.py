@@ -4,10 +4,10 @@ import hashlib
 import itertools
 import json
 from collections.abc import Callable
-from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal import __version__
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import choose_spelling, spell_option
 from vicinal._base.system.private_folders import make_private_folder
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def choose_default_folder(sweep: PreparedSweep, *, resumes: bool, progress: bool | None) -> Path:
     """Return the folder of a sweep without ``out``: the latest of the same call, or else a new one."""
     draws = [cell.draw.digest for cell in sweep.cells if cell.draw]
-    call = [FORMAT, version("vicinal"), sweep.identity.parts, draws, sweep.grid, list(sweep.seeds)]
+    call = [FORMAT, __version__, sweep.identity.parts, draws, sweep.grid, list(sweep.seeds)]
     digest = hashlib.sha256(json.dumps(call, sort_keys=True).encode()).hexdigest()
     folder = first = Path("runs", f"sweep-{sweep.loaded.spec.name}-{digest[:8]}")
     latest = None
@@ -72,7 +72,7 @@ def begin_sweep(
         )
         outdated = []
     request = {"grid": sweep.grid, "seeds": list(sweep.seeds)}
-    finished.begin({"version": version("vicinal"), "identity": parts, **request}, outdated)
+    finished.begin({"version": __version__, "identity": parts, **request}, outdated)
 
 
 def _count_latest_runs(finished: FinishedCells) -> tuple[int, int]:
@@ -93,7 +93,7 @@ def _require_ended(finished: FinishedCells) -> None:
 
 def _require_own_version(finished: FinishedCells) -> None:
     """Refuse a sweep that another version of vicinal has begun, whose results may differ."""
-    stored, current = finished.manifest, version("vicinal")
+    stored, current = finished.manifest, __version__
     if (stored["version"], stored["format"]) != (current, FORMAT):
         folder = finished.directory
         raise UserError(
