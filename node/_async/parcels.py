@@ -8,12 +8,12 @@ from typing import Any
 
 from vicinal.broker import codec
 
-# A call and its reply carry (the call's id, whether it is the reply) as `told`, so that the body stays as the
-# user wrote it. A reply therefore ends with this byte, which is True.
+# A call and its reply carry (the call's id, whether it is the reply) as `direct`, so that the body stays as
+# the user wrote it. A reply therefore ends with this byte, which is True.
 _END_OF_REPLY = 0xC3
 _START_OF_TAGS = b"vicinal:"
 
-# A message's encoded ``body``, its ``told``, and whether a receiver must decode the body to have its own.
+# A message's encoded ``body``, its ``direct``, and whether a receiver must decode the body to have its own.
 type Content = tuple[Any, Any, bool]
 type Parcel = SentParcel | ArrivedParcel
 

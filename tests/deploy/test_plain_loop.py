@@ -30,7 +30,7 @@ from deployed_protocols import mix
 
 def mix_evenly(config):
     weights = dict.fromkeys(config.in_neighbours, 0.3)
-    return (yield from mix(replace(config, utility=(np.array(config.private), weights))))
+    return (yield from mix(replace(config, private=(np.array(config.private), weights))))
 """
 SCENARIO = f"""
 [topology]
