@@ -57,10 +57,10 @@ class PollingLoop(VirtualLoop):
         """Run the callbacks of a socket if it is ready. As with a selector, earlier callbacks go first."""
         if self.program is not None:
             self.program.poll_soon(descriptor)
-        for writing in (False, True):
-            if (descriptor, writing) not in self._polled and self._is_due(descriptor, writing):
-                self._polled.add((descriptor, writing))
-                self.call_soon(self._poll_in_next_turn, descriptor, writing)
+        for key in ((descriptor, False), (descriptor, True)):
+            if key in self._watchers and key not in self._polled and self._is_ready(*key):
+                self._polled.add(key)
+                self.call_soon(self._poll_in_next_turn, *key)
 
     def _poll_in_next_turn(self, descriptor: int, writing: bool) -> None:
         self.call_soon(self._poll, descriptor, writing)
@@ -73,16 +73,14 @@ class PollingLoop(VirtualLoop):
                 handle.cancel()
         super()._order_as_after_slow_callback()
 
-    def _is_due(self, descriptor: int, writing: bool) -> bool:
-        if (descriptor, writing) not in self._watchers:
-            return False
+    def _is_ready(self, descriptor: int, writing: bool) -> bool:
         sock = self.sockets.open.get(descriptor)
         return sock is not None and sock.is_ready(writing=writing)
 
     def _poll(self, descriptor: int, writing: bool) -> None:
         self._polled.remove((descriptor, writing))
-        if self._is_due(descriptor, writing):
-            handle = self._watchers[descriptor, writing]
+        handle = self._watchers.get((descriptor, writing))
+        if handle is not None and self._is_ready(descriptor, writing):
             assert handle.callback is not None
             if writing and self.sockets.open[descriptor].has_connected_by_blocking:
                 self._call_writer(descriptor, handle)

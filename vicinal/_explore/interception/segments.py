@@ -52,7 +52,7 @@ class Segment(NamedTuple):
 def read_segment(message: codec.Message) -> Segment | None:
     """Return the segment in a message, or None if it is of another kind."""
     body: Any = message.body
-    return Segment(*body) if message.kind == SEGMENT else None
+    return tuple.__new__(Segment, body) if message.kind == SEGMENT else None
 
 
 def _describe_bytes(data: bytes) -> str:

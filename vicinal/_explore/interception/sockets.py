@@ -198,8 +198,8 @@ class SimulatedSocket(_BaseSocket):
             raise _error(errno.EBADF)
 
     def _require_ready(self, *, writing: bool, flags: int = 0) -> None:
-        self._require_open()
-        if not self.is_ready(writing=writing):
+        if self._closed or not self.is_ready(writing=writing):
+            self._require_open()
             if flags & _DONT_WAIT or not self.getblocking():
                 raise _error(errno.EWOULDBLOCK)
             if RUNNING.thread is None:
@@ -467,8 +467,8 @@ class StreamSocket(SimulatedSocket):
         end.on_change = self._wake
 
     def _get_end(self) -> TcpEnd:
-        self._require_open()
-        if self._end is None:
+        if self._closed or self._end is None:
+            self._require_open()
             raise _error(errno.ENOTCONN)
         return self._end
 
@@ -502,8 +502,10 @@ def _enqueue(backlog: deque[TcpEnd], wake: Callable[[], None], end: TcpEnd) -> N
     wake()
 
 
-def _join_up_to(buffers: Iterable[Buffer], size: int) -> bytes:
+def _join_up_to(buffers: list[Buffer], size: int) -> bytes:
     """Return the first ``size`` bytes of the buffers, without copying the rest."""
+    if len(buffers) == 1 and type(buffers[0]) is bytes:
+        return buffers[0][:size]
     data = bytearray()
     for buffer in buffers:
         data += memoryview(buffer).cast("B")[: size - len(data)]

@@ -112,7 +112,7 @@ class TcpNetwork:
             end.is_probing = True
             self._clock.call_at(self._clock.now + _PROBE_SECONDS, self._probe, end)
         ends = self.connections.get(state.connection)
-        if ends is not None and _is_finished(ends[0].state, ends[1].state):
+        if ends is not None and ends[0].state.closed and _is_finished(ends[0].state, ends[1].state):
             del self.connections[state.connection]
             self.mqtt.forget(state.connection)
 
@@ -260,7 +260,7 @@ class TcpNetwork:
 
 
 def _is_finished(client: TcpState, server: TcpState) -> bool:
-    """Return whether no program has a socket of this connection, and none will get one."""
+    """Return whether the server has no socket for a client that has closed, and will get none."""
     completes_handshake = client.established or (client.seems_established and not client.broken)
     can_be_accepted = server.established or (completes_handshake and not server.broken)
-    return client.closed and (server.closed or not can_be_accepted)
+    return server.closed or not can_be_accepted

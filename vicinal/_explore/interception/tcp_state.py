@@ -95,9 +95,10 @@ class TcpState:
             self._send("data", data, word)
             return
         self.room -= len(data)
-        for part in (data[:_FIRST_SEGMENT_BYTES], data[_FIRST_SEGMENT_BYTES:]):
-            if part:
-                self._send("data", part, word)
+        if data:
+            self._send("data", data[:_FIRST_SEGMENT_BYTES], word)
+        if rest := data[_FIRST_SEGMENT_BYTES:]:
+            self._send("data", rest, word)
 
     def consume(self, size: int) -> None:
         """Remove bytes from ``unread``, and let the peer write more."""
@@ -153,6 +154,9 @@ class TcpState:
         """Apply a segment once all earlier ones have arrived. ``listening`` concerns this end's port."""
         if segment.number == _OUT_OF_TURN:
             self._apply(segment, listening)
+        elif segment.number == self._expected:
+            self._apply(segment, listening)
+            self._expected += 1
         elif not self.has_received(segment):
             self._early[segment.number] = segment
         while self._expected in self._early:
@@ -221,4 +225,5 @@ class TcpState:
             return
         number = _OUT_OF_TURN if self.abandoned and action == "reset" else self._sent
         self._sent += 1
-        self._outbox.append(Segment(word or action, *self._ports, data, action, self.connection, number))
+        fields = (word or action, *self._ports, data, action, self.connection, number)
+        self._outbox.append(tuple.__new__(Segment, fields))  # faster than the constructor

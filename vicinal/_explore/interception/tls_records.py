@@ -30,6 +30,8 @@ class HandshakeWatch:
 
     def follow(self, data: bytes) -> bool:
         """Note the next write, and return whether it may be part of a handshake."""
+        if not _HEADER.match(data):  # as for every write without TLS
+            return False
         if self._writes_left and len(data) <= _MAX_HANDSHAKE_BYTES and len(data) in list_record_ends(data):
             self._writes_left -= 1
             return True
