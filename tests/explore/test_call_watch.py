@@ -84,3 +84,22 @@ def test_an_audit_outlasts_one_that_ends_in_another_thread():
 
         with pytest.raises(Nondeterministic, match=r"uses time\.thread_time"):
             Simulation(PAIR, read_clock_afterwards, audit=True, variables={"pool": "shared"}).run()
+
+
+def test_an_audit_in_another_thread_works_while_a_spot_check_ignores_a_condition():
+    async def read_clock(node):
+        time.process_time()
+
+    async def return_at_once(node):
+        return node.id
+
+    def simulate():
+        Simulation(PAIR, read_clock, audit=True).run()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(int).result()  # an audited condition must not start the thread
+
+        def other_audit_objects(net):
+            return isinstance(pool.submit(simulate).exception(), Nondeterministic)
+
+        assert search(PAIR, return_at_once, seeds=2, always=[other_audit_objects]) == 2
