@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = is_verdict
 
-_LOOPBACK_SECONDS = 5e-5  # a plain choice, below the delay of any link
+_LOOPBACK_SECONDS = 5e-5  # arbitrary, but below the delay of any link
 # Linux doubles its wait up to two minutes, which would carry a partition far into the quiet period.
 _MIN_RETRY_SECONDS = 0.2
 _MAX_RETRY_SECONDS = 1.0

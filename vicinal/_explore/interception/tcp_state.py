@@ -9,7 +9,7 @@ from vicinal._explore.interception.tls_records import HandshakeWatch
 if TYPE_CHECKING:
     from vicinal._explore.interception.segments import Action
 
-WINDOW_BYTES = 256 << 10  # written, but not yet read; a plain choice
+WINDOW_BYTES = 256 << 10  # written, but not yet read; arbitrary
 _WINDOW_STEP = WINDOW_BYTES // 2  # the room that one "window" segment gives back
 # As on Ethernet. The rest of a longer write follows as one segment, which is enough to show a partial read.
 _FIRST_SEGMENT_BYTES = 1448
