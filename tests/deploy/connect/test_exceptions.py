@@ -100,12 +100,16 @@ async def in_a_resource(node):
         await fail_halfway(node)
 
 
-async def raised_anew(node):
+async def before_nested_handlers(node):
     try:
         await fail_halfway(node)
-    except KeyError:
-        await asyncio.sleep(SLOW)
-        raise
+    finally:
+        try:
+            with contextlib.nullcontext():
+                await asyncio.sleep(SLOW)
+            raise OSError
+        except OSError:
+            await asyncio.sleep(SLOW)
 
 
 async def awaited_late(node):
@@ -128,7 +132,7 @@ REACH_THE_CALLER = [
     in_gather,
     before_finally,
     in_a_resource,
-    raised_anew,
+    before_nested_handlers,
     awaited_late,
 ]
 
@@ -163,29 +167,83 @@ async def test_a_step_takes_effect_as_in_a_simulation_if_its_exception_is_handle
         assert dict(node.store) == {"first": 2}
 
 
+async def wait_in_except(node, wait):
+    try:
+        await fail_halfway(node)
+    except OSError:
+        pytest.fail("another exception")
+    except KeyError as error:
+        try:
+            async with asyncio.timeout(WAIT):
+                await wait()
+        finally:
+            del error
+
+
+async def wait_in_bare_except(node, wait):
+    try:
+        await fail_halfway(node)
+    except:  # noqa: E722
+        await wait()
+
+
+async def wait_in_except_star(node, wait):
+    try:
+        await as_a_task(node)
+    except* KeyError:
+        await wait()
+
+
+async def wait_in_finally(node, wait):
+    with contextlib.suppress(KeyError):
+        try:
+            await fail_halfway(node)
+        finally:
+            await wait()
+
+
+@pytest.mark.parametrize("agent", [wait_in_except, wait_in_bare_except, wait_in_except_star, wait_in_finally])
+async def test_a_handler_that_waits_for_its_step_gets_it(join, nats, agent, monkeypatch):
+    async def wait():
+        assert await receiving == ("a", "both are saved")
+        waits.append(agent)
+
+    waits = []
+    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", SLOW if agent is wait_in_finally else 2 * WAIT)
+    async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
+        receiving = asyncio.create_task(b.receive())
+        await agent(node, wait)
+    assert waits
+
+
 @pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("in_task", [False, True])
 @pytest.mark.parametrize("go_on", [lambda node: node.receive(), lambda node: node.call("b", "help")])
-async def test_a_handler_that_uses_the_node_does_not_wait_for_itself(join, nats, go_on):
+async def test_cleanup_that_waits_for_a_message_does_not_wait_for_itself(join, nats, go_on, in_task):
     async def answer():
         async for message in b:
             b.reply(message, "yes")
 
     async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
         answering = asyncio.create_task(answer())
-        try:
-            await fail_halfway(node)
-        except KeyError:
-            assert "yes" in await go_on(node)
+        with pytest.raises(KeyError):  # noqa: PT012
+            try:
+                await (asyncio.create_task(fail_halfway(node)) if in_task else fail_halfway(node))
+            finally:
+                assert "yes" in await go_on(node)
         answering.cancel()
 
 
-async def test_a_handler_that_never_ends_does_not_silence_the_node(join, nats, monkeypatch):
-    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", SLOW)
-    async with asyncio.timeout(WAIT), nats.join("b") as b, join() as node:
-        try:
-            await fail_halfway(node)
-        except KeyError:
-            assert await asyncio.create_task(b.receive()) == ("a", "both are saved")
+async def test_a_node_whose_every_step_ends_in_cleanup_is_not_silenced(nats, monkeypatch):
+    monkeypatch.setattr(task_watch, "CLEANUP_SECONDS", 3 * SLOW)
+    async with asyncio.timeout(WAIT), nats.join("b") as b, nats.join("a") as a:
+        receiving = asyncio.create_task(b.receive())
+        while not receiving.done():
+            with contextlib.suppress(KeyError):
+                async with slow_resource():
+                    a.send("b", "alive")
+                    raise KeyError
+    assert receiving.result() == ("a", "alive")
 
 
 async def die_on_a_message(node):

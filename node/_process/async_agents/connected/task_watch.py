@@ -12,14 +12,13 @@ from collections.abc import Callable
 from typing import Any
 
 from vicinal.node._async.asyncio_internals import (
-    find_exception_being_handled,
     has_unretrieved_exception,
     list_errors_of_task_groups,
     peek_exception,
 )
+from vicinal.node._process.async_agents.connected.cleanup import find_passing_exception
 
-# How long a step waits for clean-up. An `except` block that goes on for ever looks the same, and must not
-# silence the node. The value is arbitrary.
+# How long a step waits for clean-up, which must not silence the node for ever. The value is arbitrary.
 CLEANUP_SECONDS = 2.0
 # How long a task's exception may wait to be retrieved. A simulation allows until its end, but a service has
 # none. The value is arbitrary.
@@ -36,38 +35,44 @@ class TaskWatch:
 
     Args:
         fail: called with an exception that has ended one of them, and that nobody has retrieved.
+    Attributes:
+        acting: the tasks that have sent or stored since the last commit, and may have been interrupted since,
+            with the exception that each was handling. A commit clears it.
     """
 
     def __init__(self, fail: Callable[[BaseException], None]) -> None:
         self._fail = fail
         self._running: set[_Task] = set()
         self._failed: dict[_Task, asyncio.TimerHandle] = {}
-        # The tasks that have sent or stored since the last commit, with the exception that each was handling.
-        self._acting: dict[_Task, BaseException | None] = {}
+        self.acting: dict[_Task, BaseException | None] = {}
+        self._is_holding = False
 
-    def note_use(self, *, is_action: bool) -> None:
-        """Note that the current task sends or stores, or without ``is_action`` waits for a message."""
+    def note_use(self, ends_step: bool) -> None:
+        """Note that the current task uses the node.
+
+        Args:
+            ends_step: whether it is about to wait for a message or a reply. Its step is then whole.
+        """
         if (task := asyncio.current_task()) is None:
             return
         if task not in self._running:
             self._running.add(task)
             task.add_done_callback(self._note_end)
-        if is_action or task in self._acting:
-            self._acting[task] = sys.exception()
+        if ends_step and not self._is_holding:
+            self.acting.pop(task, None)
+        else:
+            self.acting[task] = sys.exception()
 
-    def forget_actions(self) -> None:
-        """Begin anew after a commit."""
-        self._acting.clear()
-
-    def has_interrupted_step(self) -> bool:
-        """Return whether a task has met an exception since it sent or stored."""
-        return bool(self._list_interruptions())
+    def hold_if_interrupted(self) -> bool:
+        """Return whether a task has met an exception since it acted. If so, await ``wait_until_handled``."""
+        self._is_holding = bool(self._list_interruptions())
+        return self._is_holding
 
     def _list_interruptions(self) -> list[BaseException]:
-        """Return the exceptions that have ended acting tasks, or with which they wait in a handler."""
+        """Return the exceptions that have ended acting tasks, or with which they wait in clean-up."""
         errors = []
-        for task in self._acting:
-            error = peek_exception(task) if task.done() else find_exception_being_handled(task)
+        for task in self.acting:
+            error = peek_exception(task) if task.done() else find_passing_exception(task)
             # A cancellation arrives only between two steps.
             if error is not None and not isinstance(error, asyncio.CancelledError):
                 errors.append(error)
@@ -76,16 +81,15 @@ class TaskWatch:
     async def wait_until_handled(self) -> None:
         """Return when the exceptions that have interrupted steps are not going to end the block."""
         loop = asyncio.get_running_loop()
-        deadlines: dict[int, tuple[BaseException, float]] = {}  # by id, since an exception may have no hash
+        deadline = loop.time() + CLEANUP_SECONDS
         was_calm = False
         while True:
-            for error in self._list_interruptions():
-                deadlines.setdefault(id(error), (error, loop.time() + CLEANUP_SECONDS))
-            recent = [error for error, deadline in deadlines.values() if loop.time() < deadline]
-            if any(map(self._is_unwinding, recent)) or any(map(has_unretrieved_exception, self._acting)):
+            errors = self._list_interruptions() if loop.time() < deadline else []
+            if any(map(self._is_unwinding, errors)) or any(map(has_unretrieved_exception, self.acting)):
                 was_calm = False
                 await asyncio.sleep(_POLL_SECONDS)
             elif was_calm:
+                self._is_holding = False
                 return
             else:
                 was_calm = True
@@ -93,13 +97,13 @@ class TaskWatch:
                     await asyncio.sleep(0)
 
     def _is_unwinding(self, error: BaseException) -> bool:
-        """Return whether a task still holds an exception, and the agent has not gone on while handling it."""
-        if any(_comes_from(handled, error) for handled in self._acting.values()):
+        """Return whether an exception is still on its way, and the clean-up has not used the node."""
+        if any(_comes_from(handled, error) for handled in self.acting.values()):
             return False
         return any(
             _comes_from(held, error)
             for task in asyncio.all_tasks()
-            for held in (find_exception_being_handled(task), *list_errors_of_task_groups(task))
+            for held in (find_passing_exception(task), *list_errors_of_task_groups(task))
         )
 
     def report_unretrieved(self) -> None:
@@ -115,7 +119,7 @@ class TaskWatch:
             timer.cancel()
         self._running.clear()
         self._failed.clear()
-        self._acting.clear()
+        self.acting.clear()
 
     def _note_end(self, task: _Task) -> None:
         if task in self._running and has_unretrieved_exception(task):
