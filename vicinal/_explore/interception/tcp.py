@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from vicinal._explore.errors import is_verdict
 from vicinal._explore.interception.mqtt_watch import MqttWatch
-from vicinal._explore.interception.segments import SEGMENT, read_segment
+from vicinal._explore.interception.segments import SEGMENT, Segment, read_segment
 from vicinal._explore.interception.short_reads import ShortReads
 from vicinal._explore.interception.tcp_state import TcpState
 from vicinal._explore.scheduling.running_thread import find_running_loop
@@ -20,7 +20,6 @@ from vicinal.broker import codec
 
 if TYPE_CHECKING:
     from vicinal._explore.interception.addresses import Address
-    from vicinal._explore.interception.segments import Segment
     from vicinal._explore.scheduling.clock import ScheduledEvent
     from vicinal._explore.simulating.seeded_run import SeededRun
 
@@ -138,7 +137,12 @@ class TcpNetwork:
 
     def find_segment(self, payload: bytes) -> Segment | None:
         """Return the segment in an encoded message, or None if it is of another kind."""
-        return read_segment(codec.decode_checked(payload)) if self._opened else None
+        if not self._opened:
+            return None
+        parcel = self._world.recent_parcels.get(payload)
+        if parcel is not None and type(body := parcel.content[0]) is Segment:
+            return body
+        return read_segment(codec.decode_checked(payload))
 
     def is_news(self, receiver: str, segment: Segment) -> bool:
         """Return whether a diagram should show that a segment is now lost or delivered."""
@@ -188,7 +192,10 @@ class TcpNetwork:
         if sender == receiver:
             self._clock.call_at(self._clock.now + _LOOPBACK_SECONDS, self.deliver, receiver, segment)
         elif member.incarnation is not None and member.incarnation.loop is running_loop:
-            member.incarnation.port.send(receiver, tuple(segment), SEGMENT)
+            if type(segment.word) is str:
+                member.incarnation.port.send_plain(receiver, segment, SEGMENT)
+            else:  # `datagram_kind` has returned a subclass, such as a `StrEnum`
+                member.incarnation.port.send(receiver, tuple(segment), SEGMENT)
         else:
             prefix = codec.Prefix(member.config.voice, sender, 0)
             payload = codec.encode(prefix, 0, 0, SEGMENT, tuple(segment))
