@@ -135,7 +135,7 @@ def test_every_agent_sends_every_id_exactly_once(directed):
     diameter.
     """
     graph = random_graph(9, 1, directed)
-    for says in surveyed(graph).messages.values():
+    for says in surveyed(graph).said.values():
         ids = [word for say in says for word in flatten(say.body) if isinstance(word, str)]
         assert set(ids) == set(graph)
 

@@ -82,7 +82,7 @@ def test_a_stray_message_and_unusable_costs_get_one_notice(tmp_path, entries, ca
 
 def test_only_a_stored_run_in_processes_that_asked_for_it_has_a_history(tmp_path):
     def read(mode="processes", run_dir=tmp_path, history=True):
-        loaded = SimpleNamespace(rules=lambda: {"history": history})
+        loaded = SimpleNamespace(rules={"history": history})
         return read_history_if_kept(loaded, SimpleNamespace(mode=mode, run_dir=run_dir))
 
     write_history(tmp_path, [])
