@@ -99,7 +99,7 @@ class FormulaGame(InputTrials):
             self._validator.validate_json(json.dumps(entry, allow_nan=False), strict=True)
         loaded = copy.copy(self.base)
         private = self.base.private | {i: {"value": entry} for i, entry in entries.items()}
-        object.__setattr__(loaded, "utilities", private)
+        object.__setattr__(loaded, "private", private)
         return loaded
 
     def load_with_entry(self, agent, entry):

@@ -270,7 +270,7 @@ class InputTrials:
         """Return the scenario with this entry, or None if it is refused or changes public information."""
         if not self._path:
             loaded = copy.copy(self.base)
-            object.__setattr__(loaded, "utilities", self.base.private | {agent: entry})
+            object.__setattr__(loaded, "private", self.base.private | {agent: entry})
             return loaded
         try:
             loaded = self._replace_values({agent: entry}) if self.is_direct else self._reload(agent, entry)
