@@ -280,3 +280,17 @@ def test_features_that_nothing_stops_from_falling_need_a_floor(utility, message)
     with pytest.raises(ScenarioError, match=message):
         run(utilities, "none", features=2)
     assert run(utilities, 0, features=2).passed
+
+
+@pytest.mark.parametrize("total_slope", [0.0, -1e-4])
+def test_a_feature_that_is_only_just_not_worth_providing_has_its_slopes_as_prices(total_slope):
+    slopes = (3.0, -1.0, total_slope - 2.0)
+    utilities = [
+        lambda x, y, slope=slope, w=w: w * log(1 + x) - (w - slope) * x - (y - w) ** 2
+        for slope, w in zip(slopes, (1, 2, 6), strict=True)
+    ]
+    result = run(utilities, features=2)
+    assert result.passed, result.verdict
+    assert result.allocation["a"] == pytest.approx([0, 3], abs=1e-6)
+    # The prices add up to 0, so together they may exceed the slopes by what those lack.
+    assert [result.prices[i][0] for i in "abc"] == pytest.approx(slopes, abs=1e-5 - total_slope)
