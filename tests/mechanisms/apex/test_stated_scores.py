@@ -63,7 +63,7 @@ FAULTS = {
     ),
     "no score for being alone": (
         PAIRS,
-        (normalised_preferences, 'own.get("alone", min(scores))', "min(scores)"),
+        (normalised_preferences, 'private.get("alone", min(scores))', "min(scores)"),
         "agent 0 bids with the utility 0 for outcome 0, but its scores give 0.8",
     ),
     "a lottery in another order": (

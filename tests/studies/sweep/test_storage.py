@@ -10,6 +10,7 @@ import pyarrow.parquet as pq
 import pytest
 
 import vicinal
+from vicinal._base.system.private_folders import make_private_folder
 from vicinal._cli.entry_point import main
 from vicinal._results.record.recording import lockstep_recorder
 
@@ -54,6 +55,7 @@ def test_values_in_brackets_are_printed_as_they_are(capsys):
     ],
 )
 def test_a_sweep_on_a_full_disk_ends_with_one_line_and_resumes(writer, monkeypatch, capsys):
+    make_private_folder(Path("out"))  # the disk fills up after the folder has got its .gitignore
     with monkeypatch.context() as full_disk:
         full_disk.setattr(writer, fail_with(errno.ENOSPC))
         assert main(SWEEP) == 2

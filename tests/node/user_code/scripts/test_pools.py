@@ -1,5 +1,6 @@
 """Test that sweeps and searches use a script's actual values, also in worker processes."""
 
+import gc
 from functools import partial
 from pathlib import Path
 
@@ -42,6 +43,7 @@ GUARD = "if __name__ == '__main__': "
 @pytest.mark.extended(but=["1"])
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_sweep_labels_partials_by_their_arguments(script, jobs):
+    gc.collect()  # the partials of an earlier test hold these labels until they are collected
     main = script(MIX + "with open('starts', 'a') as file: file.write('once')")
     main.SCALE = 2
     arguments = [{"step": 0.25}, {"step": 0.5, "weights": [1]}, {"step": 0.5, "weights": [2]}]
