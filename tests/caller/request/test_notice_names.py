@@ -112,12 +112,13 @@ def test_strict_fails_a_run_only_for_a_notice_that_is_not_ignored():
     assert vicinal.open_run(result.run_dir).verdict == result.verdict
 
 
-def test_the_terminal_shows_names_and_check_accepts_a_strict_failure(scenario, capsys):
-    assert main(["run", scenario, "--lockstep", "--out=run", "--set=notices.strict=true"]) == 1
+def test_the_terminal_shows_names_and_check_accepts_a_strict_failure(scenario, capsys, tmp_path):
+    out = str(tmp_path / "run")
+    assert main(["run", scenario, "--lockstep", f"--out={out}", "--set=notices.strict=true"]) == 1
     printed = capsys.readouterr().err
     assert "{c, d} [islands]\n" in printed
     assert "[changed-types]\n" in printed
-    assert main(["check", "run", "--json"]) == 0
+    assert main(["check", out, "--json"]) == 0
     checks = json.loads(capsys.readouterr().out)["lines"]
     assert [check["verdict"] for check in checks if check["name"] == "stored-result"] == ["pass"]
 

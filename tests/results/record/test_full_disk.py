@@ -41,7 +41,7 @@ def test_a_run_on_a_full_disk_is_judged_and_leaves_only_complete_files(tmp_path)
         assert f"the result could not be saved: [Errno 27] File too large: '{mode}/meta.json'" in line
         left = {path.name for path in (tmp_path / mode).rglob("*") if path.is_file()}
         clock = {"virtual-clock.json"} if mode == "virtual" else set()
-        assert left == {"meta.json", "resolved.json", "scenario.toml", *clock}
+        assert left == {".gitignore", "meta.json", "resolved.json", "scenario.toml", *clock}
     assert json.loads((tmp_path / "virtual/virtual-clock.json").read_text())
     assert export.startswith("earlier.csv: cannot be written")
     assert (tmp_path / "earlier.csv").read_text() == "kept"
