@@ -29,7 +29,7 @@ x-build: &build
   args: [VICINAL_PYTHON_IMAGE]
 x-sensor: &sensor
   <<: *process
-  image: vicinal-agent:0.23.0
+  image: vicinal-agent:0.24.0
   entrypoint: [python, /sensor.py]
   volumes: ['./sensor.py:/sensor.py:ro', 'logins:/var/lib/vicinal:ro']
   depends_on: [broker]
@@ -38,7 +38,7 @@ services:
   broker:
     <<: *process
     # This is the image with all of vicinal's dependencies, among them the embedded broker.
-    image: vicinal-recorder:0.23.0
+    image: vicinal-recorder:0.24.0
     build: {<<: *build, target: recorder}
     working_dir: /var/lib/vicinal
     command: vicinal broker --listen 0.0.0.0 --host broker --logins .
