@@ -66,6 +66,11 @@ class Greeting:
             return False
         return self._clock.began is not None or (not self._clock.announced and self._wave.may_begin(now))
 
+    def next_timeout(self, after: float) -> float:
+        """Return the monotonic time at which a wait ends or the status is due, if no news comes."""
+        ends_of_waits = (self._subscribed_at + _ANSWER_SECONDS, self._wave.deadline)
+        return min([self.due, *(end for end in ends_of_waits if end > after)])
+
     def has_missed_start(self) -> bool:
         """Return whether the run began before the agent subscribed, although it was to be there."""
         was_awaited = self._wave.is_in_tree and not self._incarnation

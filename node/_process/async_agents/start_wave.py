@@ -25,6 +25,7 @@ class StartWave:
         members: the agents of the process.
         is_in_tree: whether the other processes wait for this one.
         has_neighbour_begun: whether an agent of another process has stated the time.
+        deadline: the monotonic time at which the process stops waiting for the others.
     """
 
     def __init__(self, start: StartMessage, members: Iterable[AgentId]) -> None:
@@ -36,7 +37,7 @@ class StartWave:
         self._unsubscribed = set(self.members)
         self._unready_children = set(place["children"] if place else ())
         self._max_wait = start.get("start_wait", math.inf) if place else JOINING_SECONDS
-        self._deadline = math.inf
+        self.deadline = math.inf
 
     @property
     def is_ready(self) -> bool:
@@ -46,7 +47,7 @@ class StartWave:
     def note_subscription(self, member: AgentId) -> None:
         """Note that an agent of this process has subscribed. The first one starts the wait."""
         self._unsubscribed.discard(member)
-        self._deadline = min(self._deadline, time.monotonic() + self._max_wait)
+        self.deadline = min(self.deadline, time.monotonic() + self._max_wait)
 
     def note_ready(self, neighbour: AgentId) -> None:
         """Note that the process of this agent is ready."""
@@ -55,7 +56,7 @@ class StartWave:
     def may_begin(self, now: float) -> bool:
         """Return whether all agents have subscribed, or someone has stopped waiting for them."""
         is_root = self.is_in_tree and self._parent is None
-        return (is_root and self.is_ready) or self.has_neighbour_begun or now >= self._deadline
+        return (is_root and self.is_ready) or self.has_neighbour_begun or now >= self.deadline
 
     def awaits(self, neighbour: AgentId) -> bool:
         """Return whether the next news must come from this agent."""

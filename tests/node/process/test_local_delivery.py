@@ -35,7 +35,7 @@ async def run(function, shares, *, is_local=True, **start):
     hosts = [RunningHost(share, configs, began=None, local_delivery=is_local, **start) for share in shares]
     await asyncio.sleep(0.5)
     for running in hosts:
-        running.host.clock.begin_at(UNIX_START + 0.5)
+        running.host.begin_at(UNIX_START + 0.5)
     await asyncio.sleep(3)
     return {agent: report for running in hosts for agent, report in running.results().items()}
 

@@ -30,7 +30,7 @@ async def start(function, *, tick=0.1, duration=1.0, **changes):
     configs = configs_of(rules=rules, private={"value": {}})
     running = RunningHost("a", {"a": replace(configs["a"], **changes)}, began=None, recorded=True)
     await asyncio.sleep(BEGAN)
-    running.host.clock.begin_at(UNIX_START + BEGAN)
+    running.host.begin_at(UNIX_START + BEGAN)
     return running
 
 
