@@ -36,6 +36,19 @@ class WithKnownSurcharge(WithSurcharge):
         return wanted - self.allocation(0.0, view)
 
 
+class WithUnequalRights(PrivateGoods):
+    """All of the good belongs to the agent a, so the others fare worse than with a free equal share."""
+
+    def bill(self, allocation, price):
+        right = 6.0 if self.routes.me == "a" else 0.0
+        return (price * (allocation - right)).sum(axis=-1)
+
+
+class PublicWithTransfer(PublicGoods):
+    def bill(self, allocation, price):
+        return super().bill(allocation, price) + {"a": 100.0, "b": -100.0, "c": 0.0}[self.routes.me]
+
+
 class Sluggish(PrivateGoods):
     """Its price reacts a tenth as much to demand, so it converges far more slowly than the thesis' bound."""
 
@@ -78,6 +91,29 @@ def test_a_tax_to_which_the_inherited_demand_is_no_best_response_fails_until_dem
     mended = run(WithKnownSurcharge)
     assert mended.passed
     assert mended.prices["a"] == pytest.approx([5 / 1.2], rel=1e-5)
+
+
+@pytest.mark.extended(but=["surcharge"])
+@pytest.mark.parametrize(
+    ("contract", "mechanism", "taxes"),
+    [
+        (WithKnownSurcharge, "private-goods", [-7.5, -2.5, 10]),
+        (WithUnequalRights, "private-goods", [-27.5, 7.5, 20]),
+        (PublicWithTransfer, "public-goods", [86.5, -104.5, 18]),  # the level is 4.5
+    ],
+    ids=["surcharge", "rights", "public"],
+)
+def test_a_variant_is_judged_by_its_own_bill(contract, mechanism, taxes, capsys):
+    result = run(contract, mechanism)
+    assert (result.passed, list(result.notices)) == (True, [])
+    assert list(result.taxes.values()) == pytest.approx(taxes, abs=1e-3)
+    assert main(["check", str(result.run_dir)]) == 0, capsys.readouterr().out
+
+
+@pytest.mark.extended("checks a stored run")
+def test_a_variant_with_a_wrong_best_response_fails_its_check(capsys):
+    assert main(["check", str(run(WithSurcharge).run_dir)]) == 1
+    assert "FAIL: best-deviation" in capsys.readouterr().out
 
 
 @pytest.mark.extended(but=["Unchanged"])

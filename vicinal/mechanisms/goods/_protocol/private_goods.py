@@ -31,7 +31,8 @@ class PrivateGoods(Proxies):
     To study a variant, override some methods in a subclass, and pass it to ``private-goods`` as
     ``rules={"contract": MyVariant}``. The tax is ``bill`` plus ``anchor`` plus the penalty ``squares``. If
     your change moves an agent's best response, override ``demand`` too. A ``view`` has ``demands``, the sum
-    of the others' demands, and ``own``, a neighbour's copy of this agent's.
+    of the others' demands, and ``own``, a neighbour's copy of this agent's. ``self.routes.me`` is the id of
+    the agent, and ``self.routes.agents`` has all ids.
 
     Args:
         routes: distances and next hops.

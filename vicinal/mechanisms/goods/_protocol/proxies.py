@@ -106,6 +106,7 @@ class Proxies(ABC):
             raise ValueError(f"the contract needs at least {self._least_agents} agents, got {n}")
         if not 0 < xi < 1 or not np.all(np.isfinite(delta) & (delta > 0)):
             raise ValueError(f"expected 0 < xi < 1 and 0 < delta < inf, got xi = {xi}, delta = {delta}")
+        self.routes = routes
         self.utility = utility
         self.agents = n
         self.xi = xi

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal._base.spelling import format_count
-from vicinal.interface.checks import FEASIBILITY, RATIONALITY, Check, inapplicable, measured, unchecked
+from vicinal.interface.checks import FEASIBILITY, RATIONALITY, Check, inapplicable, measured, shown, unchecked
 from vicinal.mechanisms._recorded_checks import (
     CENTRAL_SOLVER,
     RECORDED_TAXES,
@@ -141,7 +141,7 @@ class OutcomeChecks:
                 yield f"agent {i} has recorded another tax than it reports"
             elif np.abs(x - self.allocation[i]).max() > max(precision * self.largest, rounding):
                 yield f"agent {i} has recorded another amount than it reports"
-            elif (loss := self._measure_loss(i, x, tax)) is not None and loss > self.accuracy:
+            elif "contract" not in self.rules and (self._measure_loss(i, x, tax) or 0.0) > self.accuracy:
                 yield f"agent {i} loses by taking part in the last recorded round"
 
     def _measure_loss(self, agent: str, x: Vector, tax: float) -> float | None:
@@ -180,6 +180,8 @@ class OutcomeChecks:
             reason += (
                 f"; not guaranteed for {format_count(excluded, 'agent')} whose bounds exclude that share"
             )
+        if "contract" in self.rules:  # it may give the agents other rights than the thesis does
+            return shown(RATIONALITY, worst, f"{reason}; not required of your own contract")
         return measured(RATIONALITY, worst, self.accuracy, reason)
 
     def check_central_solver(self) -> Check:

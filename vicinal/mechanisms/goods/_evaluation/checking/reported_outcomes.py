@@ -14,6 +14,7 @@ from vicinal.interface.checks import REPORTED_RESULTS_CHECK, Check, measured
 from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
 from vicinal.mechanisms.goods._protocol.proxies import Proxies
 from vicinal.mechanisms.goods._protocol.schema import goods_results
+from vicinal.node._user_code.source_files import is_bundled
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -129,9 +130,9 @@ def check_recomputed_outcomes[View](
     limit = _RECOMPUTATION_TOLERANCE + len(contracts) * drift / float(scales.amount.min())
     for i, contract in contracts.items():
         view = contract.view({j: messages[j] for j in graph.successors(i)})
-        outcome = replace(
-            contract.outcome(messages[i], view), tax=_sum_tax(contract, messages[i], view, share)
-        )
+        outcome = contract.outcome(messages[i], view)
+        if is_bundled(contract):  # a user's subclass defines its own tax
+            outcome = replace(outcome, tax=_sum_tax(contract, messages[i], view, share))
         amount = np.maximum(np.abs(outcome.allocation), scales.amount)
         price = np.maximum(np.abs(outcome.price), scales.price)
         for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):
