@@ -294,3 +294,26 @@ def test_a_feature_that_is_only_just_not_worth_providing_has_its_slopes_as_price
     assert result.allocation["a"] == pytest.approx([0, 3], abs=1e-6)
     # The prices add up to 0, so together they may exceed the slopes by what those lack.
     assert [result.prices[i][0] for i in "abc"] == pytest.approx(slopes, abs=1e-5 - total_slope)
+
+
+@pytest.mark.extended(but=["1-0.6-0.75"])
+@pytest.mark.parametrize(("floor", "level"), [(0.4, 0.75), (0.6, 0.75), (0.9, 0.9), (0.999, 0.999)])
+@pytest.mark.parametrize("end", [1, 90_000])
+def test_a_function_may_end_just_above_the_floor(floor, level, end):
+    result = run([lambda x, w=w: w * log(x) + log(end - x) for w in (2, 3, 4)], floor * end)
+    assert result.passed
+    assert result.allocation["a"] == pytest.approx([level * end], rel=1e-7)
+
+
+def test_a_function_that_ends_below_the_floor_is_refused_until_the_floor_is_lowered():
+    utilities = [lambda x, w=w: w * log(x) + log(1 - x) for w in (2, 3, 4)]
+    with pytest.raises(ScenarioError, match=r"agent a: .* at x = 1\.2.*beyond the best level"):
+        run(utilities, 1.2)
+    assert run(utilities, 0.8).passed
+
+
+def test_prices_at_a_floor_share_the_shortfall_by_the_size_of_the_marginal_values():
+    slopes = [-2, 2, -18]  # at 19, of the peaks 18, 20 and 10
+    expected = [slope + 18 * abs(slope) / 22 for slope in slopes]
+    result = run(wish_for((18, 20, 10), "theta"), 19)
+    assert [price for (price,) in result.prices.values()] == pytest.approx(expected)
