@@ -25,15 +25,21 @@ class Workload:
             default timeouts suffice.
         silence_seconds: the time within which a connection notices that the broker no longer answers, while
             the event loop is free. None derives it from the step.
+        burst_bytes: the bytes that an agent may send at once, if it does not retransmit what is dropped.
     """
 
     message_mib: int = 1
     step_seconds: float | None = None
     silence_seconds: float | None = None
+    burst_bytes: int = 0
 
     def scale(self, limit: int) -> int:
         """Return a limit in bytes that was chosen for messages of 1 MiB, enlarged in proportion."""
         return limit * self.message_mib
+
+    def size_buffer(self, limit: int) -> int:
+        """Do as ``scale`` for the size of a buffer, which must also hold a burst."""
+        return max(self.scale(limit), self.burst_bytes)
 
     @property
     def silence_limit(self) -> float:

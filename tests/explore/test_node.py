@@ -24,8 +24,34 @@ def test_a_node_has_exactly_the_documented_members():
 
     members = "id neighbours in_neighbours private rules send broadcast receive parse time random store state"
     members += " record operation in_edges out_edges attributes"
-    members += " call reply neighbors"
+    members += " call reply neighbors saved"
     assert Simulation(PAIR, agent).run().results["a"] == set(members.split())
+
+
+@pytest.mark.parametrize("name", ["neighbours", "neighbors", "in_neighbours"])
+def test_the_neighbours_cannot_be_assigned(name):
+    async def agent(node):
+        setattr(node, name, ("c",))
+
+    with pytest.raises(Failure, match="neighbours are fixed; list later members from the start"):
+        Simulation(PAIR, agent).run()
+
+
+def test_what_an_agent_has_saved_survives_a_crash():
+    async def agent(node):
+        assert node.store.get("count", 0) >= answered.get(node.id, 0)
+        while True:
+            count = node.store["count"] = node.store.get("count", 0) + 1
+            await node.saved()
+            answered[node.id] = count
+            await asyncio.sleep(1)
+
+    answered = {}
+    simulation = Simulation(PAIR, agent, duration=5, variables={"answered": "shared"})
+    simulation.advance(1.5)
+    simulation.kill("a")
+    simulation.run()
+    assert answered["a"] > 2
 
 
 @pytest.mark.extended("starts another program")

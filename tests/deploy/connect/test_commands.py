@@ -57,6 +57,10 @@ async def enter(block):
         pass
 
 
+def remove_date_and_time(line):
+    return re.fullmatch(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3} (.*)", line)[1]
+
+
 async def start_broker(programs, port, *options):
     broker = await programs.vicinal("broker", "--port", port, *options)
     return broker, (await broker.expect(r"^Serving (\S+)$"))[1]
@@ -140,7 +144,7 @@ def test_a_login_file_has_its_nodes_name_if_a_file_can(tmp_path):
     [
         ("broker --graph plant.csv", "both --graph and --network"),
         ("broker --graph absent.csv --network plant", "absent.csv"),
-        ("broker --graph plant.csv --network a/b", "network: got 'a/b'"),
+        ("broker --graph plant.csv --network a//b", "network: got 'a//b'"),
         ("broker --at mqtt://x", "add --graph and --network"),
         ("broker --graph plant.csv --network plant --at mqtt://x --port 1", "omit --port"),
         ("broker --port 70000", "expected 1 to 65535"),
@@ -148,7 +152,7 @@ def test_a_login_file_has_its_nodes_name_if_a_file_can(tmp_path):
         ("watch absent.url --network plant", "absent.url: no such file"),
         ("watch mqtt://x --network plant --graph absent.csv", "absent.csv"),
         ("watch plant.csv --network plant", "plant.csv: expected one line"),
-        ("watch mqtt://u:secret@x --network a/b", "network: got 'a/b'"),
+        ("watch mqtt://u:secret@x --network a/+", "network: got 'a/+'"),
         ("watch mqtt://u:secret@x:port --network plant", "expected a port number"),
         ("watch u:secret@x --network plant", "expected mqtt://HOST:PORT"),
         ("watch mqtt://u:secret --network plant", "expected a port number"),
@@ -190,7 +194,7 @@ async def test_watch_prints_each_message_decoded(plant, programs, tmp_path):
         await call
     await watch.expect("pong")
     assert await watch.stop(signal.SIGINT) == 0
-    assert sorted(line.partition(" ")[2] for line in watch.lines[1:]) == [
+    assert sorted(map(remove_date_and_time, watch.lines[1:])) == [
         "a -> *  Reading(celsius=21.5)",
         "a -> b  reply 'pong'",
         "b -> a  call 'ping'",
@@ -224,7 +228,7 @@ async def test_watch_ends_when_its_reader_has_gone(nats, programs):
             a.broadcast(1)
             await asyncio.wait([ending], timeout=0.02)
     await ending
-    assert [line.partition(" ")[2] for line in watch.lines[1:]] == ["a -> *  1"]
+    assert list(map(remove_date_and_time, watch.lines[1:])) == ["a -> *  1"]
 
 
 @starts_python

@@ -174,7 +174,7 @@ async def test_a_message_that_the_broker_refuses_again_and_again_is_named(nats, 
 @pytest.mark.parametrize(
     ("arguments", "error", "text"),
     [
-        ({"network": "a/b"}, ValueError, "network: got 'a/b'"),
+        ({"network": "a/#"}, ValueError, "network: got 'a/#'"),
         ({"neighbours": "bc"}, TypeError, "expected a list of nodes"),
         ({"neighbours": 3}, TypeError, "expected a list of nodes"),
         ({"neighbours": [1, "1"]}, ValueError, "have the same name"),

@@ -39,7 +39,7 @@ async def watch_network(
     failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def receive(topic: str, payload: bytes) -> None:
-        if not failure.done() and (line := describe_message(topic, payload, names)):
+        if not failure.done() and (line := describe_message(topic, payload, names, network)):
             try:
                 show(line)
             except Exception as error:  # here it would only break the connection
@@ -67,22 +67,25 @@ async def watch_network(
         await connection.close()
 
 
-def describe_message(topic: str, payload: bytes, names: Mapping[str, str] | None = None) -> str:
+def describe_message(
+    topic: str, payload: bytes, names: Mapping[str, str] | None = None, network: str | None = None
+) -> str:
     """Return one line of printable characters, whatever the payload holds. A claim gets an empty one.
 
     Args:
         names: a node's level in topics -> its name. The level of Zoë, for one, lacks the ë.
+        network: as for ``Topic.parse``.
     """
-    line = _describe_unescaped(topic, payload, names or {})
+    line = _describe_unescaped(topic, payload, names or {}, network)
     if len(line) > _MAX_LINE_CHARACTERS:
         line = f"{line[:_MAX_LINE_CHARACTERS]}... ({len(payload):,} bytes)"
     return "".join(x if x.isprintable() else x.encode("unicode_escape").decode() for x in line)
 
 
-def _describe_unescaped(topic: str, payload: bytes, names: Mapping[str, str]) -> str:
+def _describe_unescaped(topic: str, payload: bytes, names: Mapping[str, str], network: str | None) -> str:
     unreadable = f"{topic}: {len(payload):,} bytes that are no message of a node"
     try:
-        place = topics.Topic.parse(topic)
+        place = topics.Topic.parse(topic, network)
         if place.channel == topics.STATUS:
             return ""
         message = codec.decode(payload, _ANY_SIZE)
