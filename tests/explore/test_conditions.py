@@ -44,6 +44,26 @@ class ReadsStates:
         return all(net.states.values()) and all(self.results)
 
 
+class Agreement:
+    def __call__(self, net):
+        return self.holds(net)
+
+    def holds(self, net):
+        return self.count(net) <= 1
+
+    @staticmethod
+    def count(net):
+        return len(set(net.results.values()))
+
+
+def wrap(condition):
+    return lambda net: condition(net)
+
+
+AGREEMENT = Agreement()
+all_return_one = functools.partial(nobody_disagrees, value=1)
+
+
 @pytest.mark.parametrize(
     ("condition", "gap"),
     [
@@ -53,6 +73,14 @@ class ReadsStates:
         (lambda net: all(net.states.get(name) for name in "ab"), "every agent was down"),
         (lambda net: len(net.results) <= 1, "no agent returned"),
         (lambda net: not net.results or net.results["a"], "no agent returned"),
+        (lambda net: nobody_disagrees(net), "no agent returned"),
+        (lambda net: all_return_one(net), "no agent returned"),
+        (lambda net: AGREEMENT.holds(net), "no agent returned"),
+        (lambda net: Agreement.count(net) <= 1, "no agent returned"),
+        (AGREEMENT, "no agent returned"),
+        (wrap(AGREEMENT.holds), "no agent returned"),
+        (wrap(AGREEMENT), "no agent returned"),
+        (wrap(nobody_returns), None),
         (lambda net: all(name not in net.states for name in "ab"), None),
         (lambda net: net.results == {}, None),
         (lambda net: len(net.results) == 0, None),
