@@ -20,6 +20,7 @@ from vicinal._base.system import children
 from vicinal.node._process.import_cleanup import leave_cleanup_to_caller
 from vicinal.node._process.last_words import print_line_by_line, report_crashes
 from vicinal.node._process.unclosed_files import complete_files, skip_frozen_objects
+from vicinal.node._user_code.global_generators import separate_draws_of_imports
 from vicinal.node._user_code.source_files import format_location, is_user_file, is_vicinal_file
 
 # The runner sends this signal to a host that is stuck. A process without a handler ignores it. Windows lacks
@@ -37,7 +38,8 @@ class _Interrupted(SystemExit):
 
 
 def prepare_process(crash_file: str | None = None) -> None:
-    """Prepare any process in which agents run for their prints, crashes and child processes."""
+    """Prepare any process in which agents run for their prints, crashes, draws and child processes."""
+    separate_draws_of_imports()
     print_line_by_line()
     report_crashes(crash_file)
     if hasattr(os, "register_at_fork"):

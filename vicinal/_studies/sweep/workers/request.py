@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from vicinal._studies.sweep.planning.grid import SweepCell
 from vicinal._studies.sweep.running.cell import label_notices, list_input_notices, run_cell
 from vicinal._studies.sweep.running.worker_code import WorkerCode
+from vicinal.node._user_code.global_generators import seed_for_run
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -62,6 +63,7 @@ class RunRequest:
         path = folder / _SCENARIO_FILE
         path.write_text(self.scenario, encoding="utf-8")
         with WorkerCode(self.own_code).prepare_run():
+            seed_for_run(self.seed)
             row = run_cell(replace(self.plan, source=str(path)), SweepCell((), self.seed)) | self.entries
         label_notices(row, self.input_notices)
         return {key: self._restore_paths(x, folder) if isinstance(x, str) else x for key, x in row.items()}
