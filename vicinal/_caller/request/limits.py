@@ -55,8 +55,6 @@ _CONNECTION_BYTES = 100_000
 _FORKED_PROCESS_BYTES = 6 * MIB
 # The memory use of the broker and the fork server together, in bytes.
 _SERVICES = 70 * MIB
-# The memory use of the recorder, in bytes.
-_RECORDER = 80 * MIB
 # The bytes of memory that recording needs for each value that is measured per round.
 _RECORDED_VALUE = 2000
 # The size of the recorder's write buffers in bytes, which caps the memory for recorded values.
@@ -206,17 +204,10 @@ def estimate_run_memory(
         message, advice = 0, "check the run on a machine with more memory"
     expected = total + _sizes.estimate_loaded_memory(size)
     if recorded:
-        expected += _estimate_recorder_memory(
-            max(1, columns) * min(scenario.record.agents, size.agents), mode
-        )
+        values_per_round = max(1, columns) * min(scenario.record.agents, size.agents)
+        expected += min(_RECORD_BUFFERS, _RECORDED_VALUE * values_per_round)
     least, least_per_process = (_sizes.memory_lower_bound(value) for value in (total, largest))
     return MemoryEstimate(expected, least, least_per_process, message, columns, advice)
-
-
-def _estimate_recorder_memory(values: int, mode: str) -> int:
-    """Return the bytes that it takes to record so many values in each round."""
-    buffers = min(_RECORD_BUFFERS, _RECORDED_VALUE * values)
-    return buffers + _RECORDER if mode in ("processes", "workers") else buffers
 
 
 def check_size_limits(
@@ -246,8 +237,8 @@ def check_size_limits(
         )
         if requested.mode in ("lockstep", "virtual"):
             raise _sizes.ScenarioTooLarge(text)
-        # Only warn in the other modes. There the recorder is a separate process that drops oversized
-        # measurements, so the run can continue.
+        # Only warn in the other modes. There the recorder drops oversized measurements, and the run
+        # continues.
         if warn is not None:
             warn(Notice("doubtful-record", f"the record will be incomplete: {text}", case="lost-rows"))
     warning, loading = None, _sizes.estimate_loaded_memory(_count_shared_tables_once(size, requested.mode))

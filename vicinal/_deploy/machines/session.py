@@ -81,7 +81,7 @@ class RecordingSession:
         listeners: the agents that get receipts.
         anew: whether to begin another directory.
     Attributes:
-        ledger: the file in which the recorder's process counts the rows that it has stored.
+        ledger: the file in which the recorder counts the rows that it has stored.
         has_ended: whether the agents have finished or failed, so that there is nothing to continue.
     """
 
@@ -122,7 +122,7 @@ class RecordingSession:
         return self._starts_file.exists() or self.ledger.exists()
 
     def note_subscription(self) -> None:
-        """Note that the recorder's process has subscribed, so that the agents repeat what it has missed."""
+        """Note that the recorder has subscribed, so that the agents repeat what it has missed."""
         self._subscription = secrets.token_hex(4)
         self.note_news()
 

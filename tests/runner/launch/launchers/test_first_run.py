@@ -31,6 +31,7 @@ async def run_in_a_loop():
 class Observer:
     def find_spec(self, name, path, target=None):
         if name == "vicinal.runner.api":
+            table.until(lambda: "other" not in table.by_role(), "each new process shows its command")
             print(sorted(table.by_role()))
             for _ in range({interrupts}):
                 signal.raise_signal(signal.SIGINT)
@@ -45,21 +46,21 @@ except BaseException as error:
     print(type(error).__name__)
 print(sorted(table.by_role()))
 """
-BOTH = "['fork-server', 'recorder']"
+SERVER = "['fork-server']"
 VALUES = "{'a': 8, 'b': 8}"
 
 
 @pytest.mark.parametrize(
     ("call", "interrupts", "prestarted", "outcome"),
     [
-        ("run()", 0, BOTH, VALUES),
-        ("asyncio.run(run_in_a_loop())", 0, BOTH, VALUES),
-        ("run(overrides='record.every=0')", 0, BOTH, VALUES),
+        ("run()", 0, SERVER, VALUES),
+        ("asyncio.run(run_in_a_loop())", 0, SERVER, VALUES),
+        ("run(overrides='record.every=0')", 0, SERVER, VALUES),
         ("run(lockstep=True)", 0, "[]", VALUES),
-        ("run(host=2)", 0, BOTH, "TypeError"),
-        ("run(fail)", 0, BOTH, "RunFailed"),
-        ("run()", 1, BOTH, "KeyboardInterrupt"),
-        ("run()", 2, BOTH, "KeyboardInterrupt"),
+        ("run(host=2)", 0, SERVER, "TypeError"),
+        ("run(fail)", 0, SERVER, "RunFailed"),
+        ("run()", 1, SERVER, "KeyboardInterrupt"),
+        ("run()", 2, SERVER, "KeyboardInterrupt"),
     ],
 )
 def test_processes_start_beside_the_imports_and_none_is_left(

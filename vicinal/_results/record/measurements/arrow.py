@@ -173,6 +173,13 @@ def read_row_group(file: pq.ParquetFile, group: int) -> Record:
     )
 
 
+def release_unused_memory() -> None:
+    """Return to the system what Arrow's allocator keeps after reading."""
+    import pyarrow as pa
+
+    pa.default_memory_pool().release_unused()
+
+
 def read_pieces(path: Path, sizes: Iterable[int]) -> Iterator[Record]:
     """Yield the pieces from which ``write_pieces`` has made a file, given their numbers of rows."""
     with open_parquet_file(path) as file:

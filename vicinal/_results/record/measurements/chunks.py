@@ -14,6 +14,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
 
+from vicinal._base.system.memory import release_freed_memory
 from vicinal._base.system.portability import sync_directory
 from vicinal._results.record.measurements import arrow
 from vicinal.interface._run_data.record import Record, concatenate_records
@@ -125,6 +126,9 @@ class ChunkJoiner:
                     os.fsync(file.fileno())  # or a power cut could take hours of rows with it
             sync_directory(self._folder)
             remove_replaced_chunks(self._folder)
+        # Both allocators keep what a thread has freed, and the final merge would come on top of it.
+        arrow.release_unused_memory()
+        release_freed_memory()
 
     def _read_row_groups(self, chunks: Sequence[Chunk]) -> Iterator[Record]:
         """Yield the rows of the files, gathered into row groups of the usual size."""

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
-# The recorder and the live page, which are other processes, read this file. A finished run needs it no more.
+# The recorder and the live page, which is another process, read this file. A finished run needs it no more.
 TARGETS_FILE = "estimate-targets.npz"
 _LOST_NOTICE = (
     f"some rounds lack the error of record[{ESTIMATE!r}], because an agent crashed or its buffer overflowed "

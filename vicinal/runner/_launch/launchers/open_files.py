@@ -8,7 +8,7 @@ from vicinal._caller.request.sharing_advice import advise_sharing
 from vicinal.errors import UserError
 
 # The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
-# event loop, the recorder and the process that guards the broker. Measured use is 13 in the runner and 15 in
+# event loop, the record and the process that guards the broker. Measured use is 11 in the runner and 15 in
 # the broker.
 _SPARE_FILES = 32
 

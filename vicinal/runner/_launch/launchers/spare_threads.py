@@ -9,8 +9,8 @@ from vicinal.runner._launch.launchers.platform_support import uses_fork
 
 # The embedded broker's guard has four threads, and nats-server fails to start with four.
 _LEAST_FOR_BROKER = 9
-# With the recorder and the runner's helpers, a small run on two processors has about this many.
-_USUAL_BESIDES_HOSTS = 20
+# With the runner's own threads, a small run on two processors has about this many.
+_USUAL_BESIDES_HOSTS = 18
 
 
 def has_spare_threads(processes: int) -> bool:
