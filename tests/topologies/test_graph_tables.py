@@ -352,7 +352,7 @@ def test_a_section_of_nodes_is_named_even_if_its_counts_are_a_comment(first):
     edges = "0 1 19\n0 2 42\n"
     text = f"{first}\n0 560 240\n1 450 400\n2 980 210\n{edges}"
     assert "may count 3 lines of nodes" in refuse(text)
-    assert "0 560" in read(f"source target\n{text}")[0]
+    assert "0 560" in read(f"source target weight\n{text}")[0]
     assert read(edges) == ({"0 1", "0 2"}, "")
 
 

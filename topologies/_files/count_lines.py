@@ -33,7 +33,8 @@ def _describe_sections(table: TableReading) -> str | None:
         return None
     return (
         f"{table.quote_line(line)} may count {nodes} lines of nodes and the lines of edges below them. "
-        'If so, keep only the lines of edges; if all are edges, put the header "source target" above them'
+        'If so, keep only the lines of edges; if all are edges, put a header such as "source target weight" '
+        "above them"
     )
 
 

@@ -89,12 +89,19 @@ def _describe_matrix(graph: GraphData, table: TableReading, key: str) -> str | N
     )
 
 
+def _has_data(cells: list[str]) -> bool:
+    """Return whether the cells at the end of a row hold more than a comment."""
+    text = "".join(cells)
+    return bool(text) and not text.startswith("#")
+
+
 def _describe_header(table: TableReading, key: str, *, has_columns: bool) -> str | None:
     """Name a header that leaves open which columns matter."""
     columns = table.columns
     (_, header), *body = table.rows[columns.row :]
     unread = list_unread_columns(header, columns)
-    if unread and (line := next((k for k, cells in body if any(cells[len(header) :])), None)):
+    line = next((k for k, cells in body if _has_data(cells[len(header) :])), None)
+    if line and (unread or not has_columns):
         return (
             f"{table.quote_line(line)} has more cells than the header. Put each name in double quotes, or "
             "give each column a heading"
