@@ -47,6 +47,12 @@ async def test_three_services_share_a_mean_while_one_of_them_and_the_broker_rest
     await terminals.follow("nodes.url c 27")
 
 
+async def poll(client, address, is_wanted):
+    async with asyncio.timeout(WAIT):
+        while not is_wanted(await client.get(f"http://{address}")):  # noqa: ASYNC110 (HTTP has no event)
+            await asyncio.sleep(0.2)
+
+
 async def test_the_fastapi_service_joins_and_ends_with_its_node(terminals):
     pytest.importorskip("fastapi")
     broker = await terminals.start_broker()
@@ -66,11 +72,23 @@ async def test_the_fastapi_service_joins_and_ends_with_its_node(terminals):
             await asyncio.sleep(0.2)
     assert re.fullmatch(shown, '{"estimate":23.0,"fan":"on"}')
 
+    (_, health_address), (shown,) = terminals.find("/health")
+    async with httpx.AsyncClient(trust_env=False) as client:
+        health = (await client.get(f"http://{health_address}")).raise_for_status()
+        assert re.fullmatch(shown, health.text)
+        (await client.put(f"http://{put_address.replace('=30', '=33')}")).raise_for_status()
+        await api.kill()  # as soon as it has answered
+        api = await terminals.start("uvicorn")
+        await api.expect("Uvicorn running")
+        await poll(client, address, lambda got: got.json()["estimate"] == pytest.approx(24, abs=0.01))
+
     second = await terminals.start("uvicorn", "--port", "0")
-    await second.expect("house/c is already connected")
+    await second.expect("another process is using this store")
     assert await second.wait() != 0
 
     await broker.stop()
+    async with httpx.AsyncClient(trust_env=False) as client:
+        await poll(client, health_address, lambda got: got.status_code == 503)
     (terminals.folder / "logins/nodes.url").unlink()  # so the broker chooses another password
     await terminals.start_broker()
     await api.expect("UserError.*Refused")
