@@ -167,7 +167,8 @@ def test_async_agents_have_their_own_variables(user_module, mode):
 def test_a_sweep_uses_the_current_values(write_module, jobs):
     module = write_module("SCALE = 1\nMEMO = {}", "MEMO[i] = SCALE", "sum(MEMO.values())")
     module.SCALE = 2
-    frame = vicinal.sweep(PATH, module.protocol, seeds=2, jobs=jobs, lockstep=True, metrics=read_value)
+    options = {"seeds": 2, "jobs": jobs, "lockstep": True, "variables": {"MEMO": "own"}}
+    frame = vicinal.sweep(PATH, module.protocol, metrics=read_value, **options)
     assert (list(frame["value"]), list(frame["kept"])) == ([2, 2], [True, True])
 
 
@@ -247,7 +248,7 @@ def test_an_assert_sees_all_agents_once_its_variable_is_shared(write_module, mod
     ],
 )
 def test_a_generator_that_is_seeded_at_its_first_use_fails_the_run(write_module, mode, top, write):
-    result = run(write_module(top, write).protocol, **mode)
+    result = run(write_module(top, write).protocol, own=["X"], **mode)
     assert (result.passed, ".X," in result.verdict) == (False, True)
 
 
@@ -276,7 +277,8 @@ def test_large_constants_are_neither_copied_nor_computed_again(write_module):
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(("draw", "passes"), [("RNG.normal()", False), ("i == 1 and RNG.normal()", True)])
 def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, mode, draw, passes):
-    result = run(write_module("RNG = np.random.default_rng(0)", draw).protocol, **mode)
+    protocol = write_module("RNG = np.random.default_rng(0)", draw).protocol
+    result = run(protocol, own=["RNG"] if passes else [], **mode)
     assert result.passed == passes
     assert [".RNG," in notice for notice in result.notices] == [True] * (not passes)
 
@@ -292,7 +294,7 @@ def test_a_generator_fails_the_run_if_several_agents_draw_from_it(write_module, 
     ],
 )
 def test_what_the_copies_cannot_follow_fails_the_run(write_module, top, write, named):
-    result = run(write_module(top, write).protocol, lockstep=True)
+    result = run(write_module(top, write).protocol, own=["X"] if named == "threads" else [], lockstep=True)
     [notice] = result.notices
     assert (result.passed, notice.name, named in notice) == (False, "shared-state", True)
 
@@ -340,13 +342,13 @@ def make_viewer(whole, part):
     "cut", [lambda x: (x, x[1, 1:]), lambda x: (x, x.T[::-2]), lambda x: (x[1:], x[:, 2])]
 )
 def test_a_view_follows_its_base_in_processes_and_in_one(cut):
-    result = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))))
+    result = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))), own=["whole"])
     assert result.passed
     for agent in range(3):
         whole, part = cut(np.arange(12.0).reshape(3, 4))
         whole += agent + 1
         assert result.values[agent] == part.tolist()
-    together = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))), lockstep=True)
+    together = run(make_viewer(*cut(np.arange(12.0).reshape(3, 4))), own=["whole", "part"], lockstep=True)
     assert (together.passed, together.values) == (True, result.values)
 
 
@@ -373,7 +375,8 @@ def test_a_mechanisms_class_attribute_is_each_agents_own(user_module):
             def utility(self, value, allocation):
                 return value
     """)
-    result = vicinal.run(PATH, module.Auction, private={0: 1.0, 1: 2.0, 2: 3.0}, lockstep=True, out=False)
+    options = {"private": {0: 1.0, 1: 2.0, 2: 3.0}, "variables": {"bids": "own"}}
+    result = vicinal.run(PATH, module.Auction, lockstep=True, out=False, **options)
     assert np.ravel(list(result.allocation.values())).tolist() == [1, 1, 1]
 
 

@@ -56,10 +56,6 @@ def _keep_global_generators():
     [
         ("TABLE = {'a': [1.0, float('nan')]}\nTABLE['self'] = TABLE", "TABLE['a']"),
         ("import functools\n@functools.cache\ndef table(n): return np.arange(n)", "table(3)"),
-        (
-            "import functools\nclass Data:\n    x = functools.cached_property(lambda self: 1)\nD = Data()",
-            "D.x",
-        ),
         ("import functools\n@functools.singledispatch\ndef show(x): return x", "show(config.agent)"),
         (
             "import functools\nclass Box: pass\n@functools.lru_cache\ndef size(box): return [1]",
@@ -78,6 +74,15 @@ def _keep_global_generators():
 )
 def test_a_sound_program_gets_no_notice(write_protocol, notices_of, top, step):
     assert notices_of(agent=write_protocol(top, step).protocol, lockstep=True) == []
+
+
+@pytest.mark.vicinal_unchecked
+def test_a_cached_property_needs_only_its_declaration(write_protocol, notices_of):
+    top = "import functools\nclass Data:\n    x = functools.cached_property(lambda self: 1)\nD = Data()"
+    protocol = write_protocol(top, "D.x").protocol
+    asked = vicinal.run(TRIANGLE, protocol, lockstep=True, out=False)
+    assert (asked.passed, [notice.name for notice in asked.notices]) == (False, ["undeclared-variable"])
+    assert notices_of(agent=protocol, lockstep=True, variables={"Data.x": "own"}) == []
 
 
 def test_a_variable_that_only_the_script_changes_is_not_watched(write_protocol, notices_of):

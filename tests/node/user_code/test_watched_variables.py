@@ -1,13 +1,13 @@
-"""A call fails if agents change their copies of a variable that something else could look at."""
+"""A call fails if agents change their copies of a variable that the user has not declared."""
 
 import asyncio
 import heapq
 import json
-import linecache
 import subprocess
 import sys
 import textwrap
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -40,9 +40,39 @@ def read_first(result):
     return {"first": result.values[0]}
 
 
-def test_a_counter_that_nothing_watches_needs_no_declaration():
-    result = run(build_counter())
+def test_a_counter_that_only_feeds_a_result_must_be_declared():
+    assert "calls (a result may depend on it)" in run(build_counter()).verdict
+    result = run(build_counter(), variables={"calls": "own"})
     assert (dict(result.values), result.passed, result.notices) == ({0: 1, 1: 1}, True, [])
+    assert dict(run(build_counter(), variables={"calls": "shared"}).values) == {0: 2, 1: 2}
+
+
+def test_a_loop_of_runs_that_trains_a_variable_is_asked_about_it():
+    weights = np.zeros(2)
+
+    def train(config):
+        yield vicinal.Say(0)
+        np.add.at(weights, config.agent, 1)
+        return weights[config.agent]
+
+    assert "its own copy of weights" in run(train).verdict
+    assert [run(train, variables={"weights": "shared"}).values[0] for _ in range(3)] == [1, 2, 3]
+
+
+def test_a_memo_needs_no_declaration():
+    squares = {}
+
+    def square(n):
+        if n not in squares:
+            squares[n] = n * n
+        return squares[n]
+
+    def agent(config):
+        yield vicinal.Say(0)
+        return square(config.agent + 2)
+
+    result = run(agent)
+    assert (dict(result.values), result.passed, result.notices) == ({0: 4, 1: 9}, True, [])
 
 
 def test_a_variable_that_the_caller_reads_afterwards_must_be_declared():
@@ -217,19 +247,6 @@ def test_a_bundled_mechanism_takes_the_declaration_of_a_utilitys_variable(user_m
     assert {1, 2} == module.SEEN
 
 
-def test_a_notebook_is_told_of_any_changed_copy():
-    cell = "result = run(build_counter())"
-    name = "<ipython-input-1-abc>"
-    namespace = {"run": run, "build_counter": build_counter}
-    linecache.cache[name] = (len(cell), None, [cell], name)
-    try:
-        exec(compile(cell, name, "exec"), namespace)
-    finally:
-        del linecache.cache[name]
-    [notice] = namespace["result"].notices
-    assert (namespace["result"].passed, notice.name) == (True, "undeclared-variable")
-
-
 def test_a_stored_run_with_the_keys_of_an_earlier_version_opens(user_module, tmp_path):
     module = user_module("X = []\nasync def agent(node):\n    X.append(1)\n    return len(X)")
     options = {"variables": {"X": "shared"}, "overrides": {"mechanism.simulate_random": True}}
@@ -340,7 +357,8 @@ def test_a_sweep_asks_before_its_first_run(user_module):
     with pytest.raises(vicinal.UserError, match=r"its own copy of .*last"):
         vicinal.sweep(PAIR, module.protocol, lockstep=True)
     agents = [module.protocol, build_counter()]
-    rows = vicinal.sweep(PAIR, grid={"agent": agents}, seeds=1, lockstep=True, variables={"last": "own"})
+    variables = {"last": "own", "calls": "own"}
+    rows = vicinal.sweep(PAIR, grid={"agent": agents}, seeds=1, lockstep=True, variables=variables)
     assert list(rows["kept"]) == [True, True]
 
 
@@ -394,7 +412,7 @@ def test_declared(agreed):
     run(agreed, variables={"decisions": "own"})
 
 def test_unwatched():
-    run({})
+    run({}, variables={"decisions": "own"})
 """
 
 

@@ -173,7 +173,7 @@ def write(config):
 def test_an_open_stream_of_arrow_is_completed(vicinal, tmp_path, options):
     (tmp_path / "streams.py").write_text(WITH_ARROW)
     # STREAMS only keeps the streams open.
-    settings = ("--set=mechanism.agent=streams:write", '--set=notices.ignore=["shared-state"]')
+    settings = ("--set=mechanism.agent=streams:write", '--set=variables={"STREAMS" = "own"}')
     finished = vicinal("run", write_scenario(tmp_path), *settings, *options)
     assert finished.code == 0, finished.err
     assert gzip.decompress((tmp_path / "a.arrow.gz").read_bytes()) == b"row"

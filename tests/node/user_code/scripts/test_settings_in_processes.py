@@ -207,7 +207,8 @@ def test_a_temporary_copy_of_an_enum_leaves_the_attributes_of_its_members(script
 @pytest.mark.shared_state
 def test_agents_in_one_process_have_their_own_views_inside_an_object(script):
     main = script(SETTINGS + AGENT.format("model.step()"))
-    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False, variables={"theta": "own"})
+    variables = {"theta": "own", "layers": "own"}
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False, variables=variables)
     assert (result.passed, result.values) == (True, {0: [2, 2, 1], 1: [2, 2, 1]})
     assert not main.model.theta.any()
 
@@ -227,7 +228,8 @@ VIEWS_BESIDE_A_COUNTER = """
 @pytest.mark.parametrize("size", [4, 10_000])
 def test_agents_in_one_process_have_their_own_container_of_a_view(script, size):
     main = script(VIEWS_BESIDE_A_COUNTER.format(size=size, kind="float"))
-    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False)
+    variables = {"state": "own", "data": "own"}
+    result = vicinal.run(PAIR, main.agent, lockstep=True, plot=False, out=False, variables=variables)
     assert (result.passed, result.values) == (True, {0: (1, 6), 1: (1, 6)})
 
 
