@@ -73,7 +73,7 @@ def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     # A search completes the final snapshot only for a condition that could read it.
     setup = build_setup(graph, agent, duration=1.2, fifo=fifo, eventually=[lambda net: True])[0]
     rng = random.Random(0)
-    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, early_share=0)
+    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1)
     classifier, strikes = StepClassifier(setup.configs), 0
     for number in range(26):
         struck = StruckRun(setup, planner.draw(number, classifier.counts), classifier, rng)
@@ -167,7 +167,7 @@ def test_messages_that_multiply_do_not_stall_the_search(caplog):
         async for sender, _ in node:
             node.send(sender, 0)
 
-    tried = explore(PAIR, echo, steps=10_000, duration=3, without=["loss", "delay", "crash", "pause"])
+    tried = explore(PAIR, echo, steps=20_000, duration=3, without=["loss", "delay", "crash", "pause"])
     assert tried.abandoned == 1
     assert "have no verdict" in str(tried)
     assert "not checked: explore made fewer than 10 runs" in caplog.text

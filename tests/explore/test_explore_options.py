@@ -26,7 +26,7 @@ TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fifo):
     setup, _ = build_setup(TRIANGLE, metronome, duration=0.8, fifo=fifo, eventually=[lambda net: True])
     rng = random.Random(0)
-    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0, until=0.7, early_share=0)
+    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0, until=0.7)
     classifier, tactics = StepClassifier(setup.configs), set()
     for number in range(45):
         plan = planner.add_permanent_crashes(

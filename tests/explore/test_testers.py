@@ -33,7 +33,7 @@ def list_events(spare, classes=FAULT_CLASSES):
     setup, _ = build_setup(GRAPH, chatter, duration=1)
     rng = random.Random(0)
     classifier = StepClassifier(setup.configs)
-    planner = Planner(setup, rng, list(classes), drift=0, until=0.9, early_share=0, spare=spare)
+    planner = Planner(setup, rng, list(classes), drift=0, until=0.9, spare=spare)
     events = []
     for number in range(100):
         plan = planner.add_holds(planner.draw(number, classifier.counts))

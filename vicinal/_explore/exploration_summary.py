@@ -15,7 +15,8 @@ class Exploration:
 
     Attributes:
         runs: the number of runs.
-        complete_runs: those that went on to the end, where ``eventually`` is checked.
+        complete_runs: those that were whole. The others ended early, once their faults were over and their
+            conditions held.
         steps: the part of the budget that they used.
         faults: a kind of event -> how many were injected.
         rates: ``loss``, ``drift`` or another rate -> the number of runs that had it. With ``fifo``,
@@ -23,7 +24,7 @@ class Exploration:
         step_kinds: how many kinds of step the agents took.
         step_kinds_struck: how many of these a fault was aimed at.
         abandoned: the runs that were given up without a verdict, because their steps kept multiplying.
-        quiet: the seconds without faults at the end of each run.
+        quiet: the seconds without faults at the end of a whole run.
         not_tried: the faults that were left out.
         operations: how many operations returned in all runs; None if no condition checks a history.
         seeds: the seeds that were searched. ``step_kinds`` and ``step_kinds_struck`` are the largest of any

@@ -214,13 +214,13 @@ def test_time_passes_for_a_thread_that_only_polls():
     assert call(main) == pytest.approx(0.5, abs=0.02)
 
 
-def test_a_set_of_futures_has_the_same_order_in_each_run():
+def test_a_set_of_futures_has_the_order_that_the_seed_gives_it():
     def main():
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             done = concurrent.futures.wait([pool.submit(int, k) for k in range(8)]).done
         return [future.result() for future in done]
 
-    assert call(main) == call(main) == list(range(8))
+    assert call(main) == call(main) != call(main, seed=1)
 
 
 def test_a_search_says_what_to_do_about_a_library_that_keeps_state():

@@ -24,8 +24,8 @@ class PollingLoop(VirtualLoop):
 
     sockets: SocketTable
 
-    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float) -> None:
-        super().__init__(clock, on_timer, rate)
+    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float, seed: str) -> None:
+        super().__init__(clock, on_timer, rate, seed)
         self.program: Program | None = None
         self._watchers: dict[tuple[int, bool], CallbackHandle] = {}  # by descriptor, and whether for writing
         self._polled: set[tuple[int, bool]] = set()

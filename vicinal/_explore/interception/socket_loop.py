@@ -50,8 +50,10 @@ class SocketLoop(PollingLoop, LoopWithoutSelector):
         answers_polls: whether ``select`` and ``poll`` know the simulated sockets.
     """
 
-    def __init__(self, world: Surroundings, port: Port, on_timer: Callable[[], None], rate: float) -> None:
-        PollingLoop.__init__(self, world.clock, on_timer, rate)
+    def __init__(
+        self, world: Surroundings, port: Port, on_timer: Callable[[], None], rate: float, seed: str
+    ) -> None:
+        PollingLoop.__init__(self, world.clock, on_timer, rate, seed)
         LoopWithoutSelector.__init__(self)
         self.sockets = SocketTable(world, port, self)
         self.is_in_executor = False

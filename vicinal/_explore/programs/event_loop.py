@@ -36,7 +36,8 @@ class ProgramLoop(SocketLoop):
 
     def __init__(self, owner: Program) -> None:
         agent = owner.loop
-        super().__init__(agent._world, agent.sockets.port, self._wake_thread, agent._rate)
+        seed = str(agent.draw_hash())
+        super().__init__(agent._world, agent.sockets.port, self._wake_thread, agent._rate, seed)
         self.sockets = agent.sockets
         self.after_turn = lambda: True  # end `run_ready` after each turn, so that other threads can run
         self._owner = owner

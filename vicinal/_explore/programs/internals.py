@@ -15,7 +15,6 @@ import platform
 import queue
 import select
 import selectors
-import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterator
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
 
 Variable = tuple[object, str, object]  # an owner, the name of its attribute, and a value
 _POOL: Any = concurrent.futures.thread
-_future_numbers = itertools.count()
 _REAL_LOCAL = _thread._local
 _close_socket = SimulatedSocket.close
 _real_shutdown = logging.shutdown
@@ -47,8 +45,8 @@ PYTHON_CLASSES = {_REAL_LOCAL: _threading_local.local, queue.SimpleQueue: vars(q
 setattr(Lock, "_at_fork_reinit", Lock.__init__)  # noqa: B010
 
 
-class _NumberedFuture(concurrent.futures.Future[object]):
-    """A future of a thread pool, with a reproducible hash.
+class _SeededFuture(concurrent.futures.Future[object]):
+    """A future of a thread pool, with a hash that follows from the seed.
 
     ``as_completed`` and ``wait`` keep futures in sets, whose order would otherwise depend on memory
     addresses.
@@ -56,10 +54,10 @@ class _NumberedFuture(concurrent.futures.Future[object]):
 
     def __init__(self) -> None:
         super().__init__()
-        self._number = next(_future_numbers)
+        self._hash = id(self) if RUNNING.thread is None else RUNNING.thread.loop.draw_hash()
 
     def __hash__(self) -> int:
-        return self._number
+        return self._hash
 
 
 def list_replacements(replace: Callable[[object], object]) -> Iterator[Variable]:
@@ -88,8 +86,7 @@ def list_process_variables(loop_policy: object) -> Iterator[Variable]:
     yield asyncio.events, "_event_loop_policy", loop_policy
     yield _POOL, "_threads_queues", weakref.WeakKeyDictionary()
     yield _POOL, "_shutdown", False
-    yield _POOL._base, "Future", _NumberedFuture
-    yield sys.modules[__name__], "_future_numbers", itertools.count()
+    yield _POOL._base, "Future", _SeededFuture
     yield logging.getLogger("vicinal"), "_cache", {}
     yield logging, "_handlerList", []  # `dictConfig` closes all of these
     yield logging, "_handlers", weakref.WeakValueDictionary()

@@ -50,7 +50,7 @@ class TableDrawer:
     Args:
         classes: the classes of fault to use.
         links: the sender and receiver of each link.
-        until: the start of the quiet period.
+        until: the time by which every fault has ended.
     """
 
     def __init__(
