@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._user_code.own_variables.handles import count_entries
-from vicinal.node._user_code.shared_state.contents import list_parts
-from vicinal.node._user_code.shared_state.digests import digest_value
+from vicinal.node._user_code.shared_state.contents import PLAIN_TYPES, list_parts
+from vicinal.node._user_code.shared_state.digests import MAX_ITEMS, digest_value, is_opaque
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.copies import Copies
@@ -66,6 +66,14 @@ class CopyComparison:
         for handle in self.handles:
             self._compare_copy(handle, slots[handle].value)
 
+    def compare_originals(self) -> None:
+        """Add to ``differing`` what an agent has changed that has no copies, but a process of its own."""
+        for handle in self.handles:
+            original = self._originals[handle]
+            if original.sum_arrays() != original.checksums:  # a pickle only refers to large arrays
+                self.differing.add(handle.label)
+            self._compare_copy(handle, handle.read())
+
     def _compare_copy(self, handle: VariableHandle, value: object) -> None:
         if handle.label not in self.differing and not self._is_unchanged(handle, value):
             self.differing.add(handle.label)
@@ -76,27 +84,46 @@ class CopyComparison:
             now = self._pickle(value)
         except Exception:  # the agent has put something into it that cannot be pickled
             return False
-        if now.data == original.data and now.checksums == original.checksums:
+        if self._are_equal(now, original) and now.checksums == original.checksums:
             return True
         fresh = original.make()  # a copy may pickle differently from its original
         first = self._pickle(fresh)
         if now.checksums != first.checksums:
             return False
-        return now.data == first.data or _are_alike(fresh, value, self._is_users)
+        return self._are_equal(now, first) or self._are_alike(fresh, value)
+
+    def _are_equal(self, first: Copies, second: Copies) -> bool:
+        """Compare two pickles, and the constants in them, which their data only numbers."""
+        return first.data == second.data and all(
+            x is y or digest_value(x, self._is_users) == digest_value(y, self._is_users)
+            for x, y in zip(first.constants, second.constants, strict=True)
+        )
+
+    def _are_alike(self, first: object, second: object) -> bool:
+        """Return whether two values pickle differently only because one of them has been read.
+
+        Reading adds entries to a ``defaultdict``, and fills the caches of a data frame.
+        """
+        if len({digest_value(x, self._is_users, opens_libraries=False) for x in (first, second)}) > 1:
+            return False
+        parts = [list_parts(x, self._is_users, MAX_ITEMS) for x in (first, second)]
+        if len(parts[0]) == MAX_ITEMS:
+            return False  # the difference may lie in the rest
+        return all(map(self._are_parts_alike, *parts))
+
+    def _are_parts_alike(self, first: Any, second: Any) -> bool:
+        kind = type(first)
+        if first is second or kind in PLAIN_TYPES or self._is_users(kind):
+            return True  # the digests of the whole values have covered it
+        if hasattr(kind, "equals"):
+            return bool(first.equals(second))
+        if is_opaque(first):
+            return self._are_equal(self._pickle(first), self._pickle(second))
+        if kind.__module__ in ("builtins", "collections"):
+            return True
+        return digest_value(first, self._is_users) == digest_value(second, self._is_users)
 
 
 def _outline(value: object) -> object:
     """Return a cheap summary that changes if a variable gets another object, or gains or loses entries."""
     return id(value), count_entries(value)
-
-
-def _are_alike(first: object, second: object, is_users: Callable[[type], bool]) -> bool:
-    """Compare two values, ignoring what mere reading adds to a ``defaultdict`` or a data frame's caches."""
-    if len({digest_value(x, is_users, opens_libraries=False) for x in (first, second)}) > 1:
-        return False
-    pairs: Any = zip(list_parts(first, is_users), list_parts(second, is_users), strict=False)
-    return all(
-        x.equals(y) if hasattr(type(x), "equals") else digest_value(x, is_users) == digest_value(y, is_users)
-        for x, y in pairs
-        if type(x).__module__ not in ("builtins", "collections") and not is_users(type(x))
-    )

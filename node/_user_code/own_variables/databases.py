@@ -19,10 +19,13 @@ def reduce_database(value: Any) -> Any:
     if file:
         return NotImplemented
     (pages,) = sqlite3.Cursor(value).execute("pragma page_count").fetchone()
-    return _open_database, (value.serialize() if pages else b"", value.isolation_level, value.row_factory)
+    contents = value.serialize() if pages else b""
+    # The contents of a copy lack what is not yet committed. This makes its pickle differ all the same.
+    is_pending = type(value) is Connection and value.in_transaction and value.total_changes > 0
+    return _open_database, (contents, value.isolation_level, value.row_factory, is_pending)
 
 
-def _open_database(contents: bytes, isolation_level: Any, row_factory: Any) -> Connection:
+def _open_database(contents: bytes, isolation_level: Any, row_factory: Any, _is_pending: bool) -> Connection:
     connection = Connection(":memory:", isolation_level=isolation_level, check_same_thread=False)
     if contents:
         connection.deserialize(contents)

@@ -18,7 +18,7 @@ from vicinal.node._user_code.nested_code import list_nested_code
 from vicinal.node._user_code.own_variables.copies import is_constant
 from vicinal.node._user_code.own_variables.memos import name_memo
 from vicinal.node._user_code.own_variables.uses import Use, list_uses
-from vicinal.node._user_code.shared_state.contents import list_parts
+from vicinal.node._user_code.shared_state.contents import is_mock, list_parts
 from vicinal.node._user_code.shared_state.variables import list_wrapped, read_cell
 from vicinal.node._user_code.source_files import is_user_file
 
@@ -127,7 +127,7 @@ class Readers:
                     self._followed[id(part)] = part
                     self._add_function(part, wrapped)
                 continue
-            if not is_constant(part, ()) or type(part).__module__ == "unittest.mock":
+            if not is_constant(part, ()) or is_mock(part):
                 self._values.add(id(part))
             kind = part if isinstance(part, type) else type(part)
             if type(part) is ModuleType and is_user_file(vars(part).get("__file__") or "<>"):

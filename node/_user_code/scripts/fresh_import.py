@@ -20,6 +20,7 @@ from types import FunctionType
 from typing import Any
 
 from vicinal.errors import UserError
+from vicinal.node._user_code.cached_results import find_cached_function, list_literal_calls, repeat_calls
 from vicinal.node._user_code.imports import extend_import_path
 from vicinal.node._user_code.scripts.comparison import digest_object, list_members
 from vicinal.node._user_code.scripts.source_module import USE_MODULE
@@ -44,16 +45,18 @@ def list_unequal_imports(
     Args:
         variables: the live values by ``module:name``.
     Raises:
-        UserError: if the import fails.
+        UserError: if the import fails, or if all else is equal and a cached function gives other results.
     """
     live = {path: _digest_variable(value) for path, value in variables.items()}
+    cached = dict(pair for path, value in variables.items() for pair in _list_cached_functions(path, value))
+    calls = {path: texts for path, function in cached.items() if (texts := list_literal_calls(function))}
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary).resolve()
         for name, content in files.items():
             (folder / "code" / name).parent.mkdir(parents=True, exist_ok=True)
             (folder / "code" / name).write_bytes(content)
         (folder / "empty").mkdir()
-        (folder / "request.json").write_text(json.dumps(list(live)))
+        (folder / "request.json").write_text(json.dumps({"paths": list(live), "calls": calls}))
         optimisation = ["-O"] * sys.flags.optimize  # it changes the bytecode
         command = [sys.executable, "-B", "-P", *optimisation, "-m", __name__, str(folder)]
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
@@ -65,12 +68,37 @@ def list_unequal_imports(
         fresh = json.loads((folder / "answer.json").read_text())
     if isinstance(fresh, str):
         raise UserError(fresh)
-    return [
+    differences = [
         (path, member)
         for path, digests in live.items()
         for member, digest in digests.items()
-        if fresh[path].get(member) != digest
+        if fresh["variables"][path].get(member) != digest
     ]
+    for path, texts in () if differences else calls.items():
+        if fresh["results"][path] != _digest_results(cached[path], texts):
+            name = path.partition(":")[2]
+            raise UserError(
+                f"the cached result of {name} has another value in your program than the containers would "
+                f"compute; make your change inside {name}, pass the value as rules=, or call "
+                f"{name}.cache_clear() first if each container may have a new result"
+            )
+    return differences
+
+
+def _list_cached_functions(path: str, value: object) -> Iterator[tuple[str, object]]:
+    """Yield the path and the function if a value is a cached function, or a class with such methods."""
+    members = list_members(value) if isinstance(value, type) and is_users_module(value.__module__) else {}
+    for name, part in ({"": value} | {f".{name}": x for name, x in members.items()}).items():
+        if cached := find_cached_function(part):
+            yield path + name, cached
+
+
+def _digest_results(function: object, calls: list[str]) -> str | None:
+    """Return a digest of a function's results for the calls of ``list_literal_calls``, or None."""
+    try:
+        return digest_object(repeat_calls(function, calls))
+    except Exception:  # the user's function may raise anything, and the caller reports the difference
+        return None
 
 
 def _digest_variable(value: object) -> dict[str, str]:
@@ -172,9 +200,18 @@ def _digest_imported(paths: list[str]) -> Iterator[tuple[str, dict[str, str]]]:
         yield path, _digest_variable(getattr(modules[module], name)) if hasattr(modules[module], name) else {}
 
 
+def _digest_calls(calls: Mapping[str, list[str]]) -> Iterator[tuple[str, str | None]]:
+    for path, texts in calls.items():
+        module, _, names = path.partition(":")
+        function: object = sys.modules[module]
+        for name in names.split("."):
+            function = getattr(function, name, None)
+        yield path, _digest_results(function, texts)
+
+
 def _answer_request(folder: Path) -> None:
-    """Write the digests of the requested variables, or else the text of an error."""
-    paths = json.loads((folder / "request.json").read_text())
+    """Write the digests of the requested variables and calls, or else the text of an error."""
+    request = json.loads((folder / "request.json").read_text())
     code = folder / "code"
     sys.path[:] = [str(code), *map(os.path.abspath, sys.path)]
     extend_import_path([str(code)])
@@ -187,10 +224,13 @@ def _answer_request(folder: Path) -> None:
         digests = {}
         sys.addaudithook(functools.partial(_watch_files, code, errors))
         try:
-            digests = dict(_digest_imported(paths))
+            digests = dict(_digest_imported(request["paths"]))
         except BaseException as error:  # argparse exits
             errors.append(_describe_failure(code, error))
-        json.dump(errors[0] if errors else digests, answer)
+        if errors:
+            json.dump(errors[0], answer)
+        else:
+            json.dump({"variables": digests, "results": dict(_digest_calls(request["calls"]))}, answer)
     (folder / "answer").rename(folder / "answer.json")
 
 

@@ -5,6 +5,7 @@ Nothing here calls the user's code, not even an overridden ``__iter__``, so look
 
 import functools
 import itertools
+import sys
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
@@ -42,6 +43,11 @@ def is_opaque_iterator(value: object) -> bool:
     kind = type(value)
     is_standard = kind.__module__ in ("builtins", "itertools", "_csv")
     return is_standard and hasattr(kind, "__next__") and kind is not itertools.count
+
+
+def is_mock(value: object) -> bool:
+    """Return whether a value is a mock of ``unittest.mock``, without importing that slow module."""
+    return issubclass(type(value), getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ()))
 
 
 def _list_children(value: Any, is_users: Callable[[type], bool], limit: int) -> Iterable[object]:

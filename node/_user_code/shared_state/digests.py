@@ -143,6 +143,11 @@ def _list_items(part: Any) -> Iterable[object] | None:
     return None
 
 
+def is_opaque(part: object) -> bool:
+    """Return whether a digest shows nothing of a library's object but its class, as for a database."""
+    return _list_items(part) is None and not _list_pickled_state(part)
+
+
 def _list_pickled_state(part: Any) -> list[object]:
     """Return what ``pickle`` would save of a library's object, or nothing if it has no such state."""
     if issubclass(type(part), Iterator):  # pickling those of `itertools` is deprecated

@@ -777,3 +777,27 @@ def test_a_frozen_class_of_attrs_is_written_with_its_instance(case):
         f = lambda x: NIGHT in {Tariff("night")}
         """)
     assert_same_values(study)
+
+
+CACHED_SETTINGS = {
+    "function": "@functools.cache\ndef get_settings():\n    return {'quorum': 2}\n",
+    "method": (
+        "class Site:\n    @staticmethod\n    @functools.cache\n    def get_settings():\n"
+        "        return {'quorum': 2}\n"
+    ),
+}
+
+
+@pytest.mark.processes
+@pytest.mark.extended(but=["function"])
+@pytest.mark.parametrize("place", ["function", "method", "module"])
+def test_a_changed_cached_result_is_refused_until_the_cache_is_cleared(case, place):
+    Path("site_settings.py").write_text("import functools\n" + CACHED_SETTINGS["function"])
+    name = "Site.get_settings" if place == "method" else "get_settings"
+    source = CACHED_SETTINGS.get(place, "from site_settings import get_settings\n")
+    source += f"def f(x):\n    return x + {name}()['quorum']\n"
+    assert_same_values(case(f"{source}{name}()\n")[0])
+    source += f"{name}()['quorum'] = 3\n"
+    with pytest.raises(vicinal.UserError, match=rf"cached result of {name} .*{name}\.cache_clear"):
+        case(source)
+    assert_same_values(case(f"{source}{name}.cache_clear()\n")[0])

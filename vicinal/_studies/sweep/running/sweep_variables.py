@@ -79,17 +79,18 @@ def plan_sweep_variables(
         variables = find_variables(loaded)
         watching = find_watchers(loaded, variables)
         advice = "read it in a function for metrics=, or let the agents return it"
+        logs = [*variables.add_only, *(x for x in variables.mocks if not variables.find_declaration(x))]
         notices = [
             *watching.list_notices_ahead(variables),
             *watching.list_lost(variables.shared, advice),
-            *watching.list_lost(variables.add_only if in_workers else (), f"use one job, {advice}"),
+            *watching.list_lost(logs if in_workers else (), f"use one job, {advice}"),
         ]
         refuse_faults(loaded, notices)
         handles = {*variables.shared, *(x for x in variables.add_only if x.label in watching.read_in_call)}
         renewed.update(handle.label for handle in handles)
         if handles and metrics is not None:
             of_metrics.update(_match_handles(variables, handles, metrics))
-        needs_originals |= any(handle.label in watching.read_only_later for handle in variables.add_only)
+        needs_originals |= any(handle.label in watching.read_only_later for handle in logs)
     return SweepVariables(frozenset(renewed), frozenset(of_metrics), needs_originals)
 
 
