@@ -3,6 +3,7 @@
 from collections.abc import Generator, Sequence
 
 from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 
 # The placeholder for the stop round until one is announced. It is larger than any real round, and can be sent
 # as an integer.
@@ -31,6 +32,7 @@ def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, He
             hold for the remaining graph; N - 1 always does.
         resume: a snapshot, or None.
     """
+    require_diameter_bound("counters", diameter)
     count, stop, round_ = resume if resume is not None else (0, NEVER, 0)
     while True:
         heard = yield Say(

@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Generator
 
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 from vicinal.node.protocol.shapes import reals
 
 Numbers = tuple[float, ...]
@@ -33,6 +34,7 @@ def _flood_extremes(
         rounds: an upper bound on the diameter, the same at every agent.
         skip_idle: whether a simulator may skip rounds in which nothing changes; see ``Say.steady``.
     """
+    require_diameter_bound(kind, rounds)
     width = len(values)
 
     accepts = reals(width)

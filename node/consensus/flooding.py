@@ -7,6 +7,7 @@ from typing import Any
 
 from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 from vicinal.node.protocol.shapes import ID, exactly, integer, many, reals, row
 
 Numbers = tuple[float, ...]
@@ -49,6 +50,8 @@ def set_flooding(
         accepts: validates a received value. The default requires a tuple of as many floats as ``value``.
         resume: a snapshot, or None.
     """
+    if rounds is not None:
+        require_diameter_bound("set_flooding", rounds)
     if accepts is None:
         accepts = _validator_like(value)
     well_formed = _message_validator(accepts)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.survey import MAX_AGENTS, survey
 from vicinal.node.protocol import Heard, Say, together
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 from vicinal.node.protocol.agent_config import AgentId
 from vicinal.node.protocol.shapes import IDS
 
@@ -220,6 +221,7 @@ def _flood_for_rounds(
     """Flood the agents' commitments or revealed values for a fixed number of rounds, collecting them in
     ``records``.
     """
+    require_diameter_bound(kind, rounds)
     flooding = _flood_indefinitely(me, record, records, kind)
     say = next(flooding)
     for _ in range(rounds):

@@ -9,6 +9,7 @@ from collections.abc import Generator
 
 from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
+from vicinal.node.protocol._stepping.changed_diameter import note_measured_diameter
 from vicinal.node.protocol.shapes import IDS, integer, row
 
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
@@ -65,4 +66,5 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
         if not new_hops and not complete:
             complete, largest = True, max(largest, round_ - 1)
         fresh = tuple(new_hops)
+    note_measured_diameter(largest)
     return Routes(me, tuple(sort_nodes(distance)), distance, hop, echo, largest)

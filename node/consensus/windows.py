@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Generator
 
 from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 
 Pair = tuple[float, float]
 Snapshot = tuple[int, Pair | None, bool]
@@ -42,6 +43,7 @@ def windows(
     """
     if not callable(tolerance) and not 0.0 <= tolerance < math.inf:
         raise ValueError(f"expected a tolerance >= 0, got {tolerance}")
+    require_diameter_bound("windows", diameter)
     length = max(1, diameter)
     # The agents have no estimates to compare at the start, so the first convergence check never stops the
     # run.

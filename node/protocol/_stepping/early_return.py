@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._contract import require_say
 from vicinal.node.protocol._rules.stopping import MessagesAfterReturns
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Say
 
@@ -55,6 +56,7 @@ def until_all_return(protocol: Protocol, *, diameter: int) -> Protocol:
         )
     if not _is_count(diameter):
         raise ValueError(f"until_all_return: diameter is {diameter!r:.100}; expected a whole number >= 0")
+    require_diameter_bound("until_all_return", diameter)
     try:
         say = next(protocol)
         while True:

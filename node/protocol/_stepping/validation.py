@@ -8,9 +8,10 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.node._values.decoder import decode_if_tagged
 from vicinal.node.protocol._contract import format_round
-from vicinal.node.protocol._rules.stopping import is_settling
+from vicinal.node.protocol._rules.stopping import format_kind_advice, is_settling
+from vicinal.node.protocol._rules.world import ANY_KIND
 from vicinal.node.protocol._short_repr import ShortRepr
-from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
@@ -34,6 +35,15 @@ def format_body(body: object) -> str:
     with contextlib.suppress(LookupError, TypeError, ValueError):  # a sender may have only imitated a tag
         body = decode_if_tagged(body)
     return " ".join(_SHORT.repr(body).split())[:300]
+
+
+def require_same_kind(kind: str, receiver: AgentId, round_: int, sender: AgentId, their_kind: str) -> None:
+    """Raise ``ProtocolMisaligned`` if a neighbour's message of this round has another kind."""
+    if their_kind != kind and ANY_KIND not in (kind, their_kind):
+        raise ProtocolMisaligned(
+            f"agent {receiver}, round {round_}: neighbour {sender} sent kind {their_kind[:64]!r}, "
+            f"expected {kind!r}{format_kind_advice(kind, their_kind)}"
+        )
 
 
 def describe_rejection(
