@@ -3,6 +3,7 @@
 import asyncio
 import enum
 import re
+import shutil
 import signal
 import socket
 import sys
@@ -15,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import vicinal
-from tests.deploy.connect.plant import exchange
+from tests.deploy.connect.plant import WAIT, exchange
 from tests.ports import choose_free_port
 from vicinal._cli.entry_point import main
 from vicinal._deploy.connect.logins import LoginFolder
@@ -109,6 +110,29 @@ async def test_for_other_machines_the_broker_uses_tls(programs):
         await enter(join(url, "a"))
     async with join(url, "a", ca="logins/ca.pem") as a, join(url, "b", ca="logins/ca.pem") as b:
         await exchange(a, b, "encrypted")
+
+
+BROKER_WITH_SCRATCH = """
+import runpy, tempfile
+create = tempfile.mkdtemp
+tempfile.mkdtemp = lambda suffix=None, prefix=None, dir=None: create(suffix, prefix, "scratch")
+runpy.run_module("vicinal", run_name="__main__")
+"""
+
+
+@starts_python
+@pytest.mark.processes
+async def test_the_broker_ends_with_a_failure_once_it_can_admit_nobody(programs, tmp_path):
+    (tmp_path / "scratch").mkdir()
+    broker = await programs.python("-c", BROKER_WITH_SCRATCH, "broker", "--port", choose_free_port())
+    url = (await broker.expect(r"^Serving (\S+)$"))[1]
+    await enter(join(url, "a"))
+    shutil.rmtree(tmp_path / "scratch")  # as systemd may do at a logout
+    async with asyncio.timeout(WAIT):
+        while broker.process.returncode is None:
+            await enter(join(url, "a"))
+    assert await broker.wait() == 1
+    assert "can admit no more nodes" in " ".join(broker.lines)
 
 
 def test_certificates_stay_until_the_host_changes_or_they_expire(tmp_path, monkeypatch):
