@@ -85,12 +85,11 @@ def test_a_mean_of_clocks_must_be_right_to_a_thousandth_of_their_range(error, pa
 
 
 @pytest.mark.parametrize(("error", "passes"), [(0.05, True), (30, False)])
-def test_a_scale_of_one_gives_time_stamps_in_a_dict_a_tolerance_in_seconds(error, passes):
+def test_a_scale_of_one_gives_time_stamps_that_are_no_inputs_a_tolerance_in_seconds(error, passes):
     start = 1.7e9
     result = run(
         PAIR,
         return_the_answer,
-        private={0: {"time": start}, 1: {"time": start + 1000}},
         rules={"answer": start + 500 + error},
         expected=start + 500,
         overrides={"stopping.scale": 1, "stopping.tolerance": 0.1},

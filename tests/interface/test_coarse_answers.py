@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from dataclasses import dataclass
 from pathlib import Path
 
 import networkx as nx
@@ -12,6 +13,7 @@ import pytest
 import vicinal
 from tests.mechanisms.coarse import list_coarse_answers, stop_means_early
 from vicinal import averages
+from vicinal._functions import expected_answer
 from vicinal.interface._judging.coarse_answers import (
     Tolerance,
     as_numbers,
@@ -176,3 +178,60 @@ def test_the_mean_of_rounded_z_scores_passes():
     assert result.passed
     assert result.error > 1e-3 * problem["expected"]
     assert not result.notices
+
+
+@dataclass
+class Station:
+    clock: float
+    drift: float = 1.0
+
+
+FIELDS = {
+    "key": lambda clock: {"clock": clock, "drift": 1.0, "name": "pump", "samples": np.zeros(3)},
+    "attribute": Station,
+    "position": lambda clock: ("pump", clock),
+    "nested": lambda clock: {"stations": (Station(clock), 7)},
+}
+
+
+@pytest.mark.parametrize("wrap", FIELDS.values(), ids=FIELDS)
+@pytest.mark.parametrize("unit", [1.0, 1000.0])
+def test_an_answer_between_a_field_of_the_inputs_must_be_right_to_a_thousandth_of_its_range(wrap, unit):
+    private = {i: wrap((NOW + 1000 * i) * unit) for i in range(2)}
+    mean = (NOW + 500) * unit
+    assert answer(mean + 0.9 * unit, mean, private=private).passed
+    assert not answer(mean + 1.1 * unit, mean, private=private).passed
+
+
+def test_a_stale_pair_of_a_time_and_a_value_fails():
+    private = {0: (NOW, 20.0), 1: (NOW + 600, 20.0)}
+    assert not answer(private[0], private[1], private=private).passed
+
+
+@pytest.mark.parametrize(
+    ("inputs", "scale"),
+    [
+        ([{"a": NOW - 1, "b": NOW - 500}, {"a": NOW + 1, "b": NOW + 500}], 1e6),  # the widest counts
+        ([{"a": NOW - 500, "b": 0.0}, {"a": NOW + 500, "b": 2 * NOW}], 1e6),  # b is too wide to count
+        ([{"a": NOW - 500, "b": NOW + 1}, {"a": NOW + 500, "b": NOW + 9000}], 1e6),  # b lies beside it
+        ([{"a": NOW}, {"a": NOW}], NOW),
+        ([{"a": NOW - 1}, {"b": NOW + 1}], NOW),
+        ([[NOW - 1, 0.0], [NOW + 1, 0.0]], NOW),  # a list has entries, and no fields
+    ],
+)
+def test_the_scale_follows_the_widest_narrow_field_that_holds_the_answer(inputs, scale):
+    assert answer(NOW, NOW, private=dict(enumerate(inputs))).numbers["error_scale"] == pytest.approx(scale)
+
+
+def test_a_run_that_was_judged_without_the_fields_of_its_inputs_keeps_its_numbers(tmp_path, monkeypatch):
+    problem = {"private": {0: {"clock": NOW}, 1: {"clock": NOW + 1000}}, "expected": NOW + 500}
+    with monkeypatch.context() as patch:
+        patch.setattr(expected_answer, "list_fields", lambda private: {(): private})
+        vicinal.run(
+            [(0, 1)], give_back, rules={"answer": NOW}, **problem, lockstep=True, out=tmp_path / "run"
+        )
+    assert "expected" in verify_run_directory(tmp_path / "run").failed
+    meta = json.loads((tmp_path / "run/meta.json").read_text())
+    meta["versions"]["vicinal"] = "0.23.0"
+    (tmp_path / "run/meta.json").write_text(json.dumps(meta))
+    assert verify_run_directory(tmp_path / "run").failed == ()

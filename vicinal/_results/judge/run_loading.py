@@ -17,7 +17,12 @@ from vicinal._results.record.measurements import parquet as record
 from vicinal._results.record.measurements.sorted_scan import count_rows
 from vicinal._results.record.recording.failed_record import has_failed_record
 from vicinal._results.record.run_files import final_reports
-from vicinal._results.record.run_files.directory import read_json_object, read_meta, refuse_deviation_output
+from vicinal._results.record.run_files.directory import (
+    is_written_before,
+    read_json_object,
+    read_meta,
+    refuse_deviation_output,
+)
 from vicinal._results.record.run_files.stored_arrays import open_stored_arrays
 from vicinal._results.record.run_files.stored_code import (
     explain_unloadable_code,
@@ -33,6 +38,9 @@ if TYPE_CHECKING:
 
     from vicinal.interface._run_data.record import Record
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
+
+# Earlier versions judged an answer by the range of whole inputs only.
+_FIRST_VERSION_WITH_FIELDS = (0, 24)
 
 
 def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
@@ -61,6 +69,8 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     recorded = _read_record(directory, loaded, may_lack_record)
     departed = _read_departures(directory, result)
     may_lose = bool(departed) or loaded.spec.recovery.on_down == "continue"
+    if loaded._runs_function and is_written_before(meta, _FIRST_VERSION_WITH_FIELDS):
+        loaded = loaded._with_expected(counts_fields=False)
     if may_lose:
         loaded = with_final_answer(directory, loaded)
     # Async agents that were down at the end have no report, and the others still count as one network.
