@@ -473,7 +473,7 @@ def test_links_get_their_capacities_from_the_file(tmp_path, name, content, more,
             "a b 10\nb c\n",
             r'line 2: the edge \["b", "c"\] has no capacity|the edge \["b", "c"\] has no capacity',
         ),
-        ("a b inf\nb c 5\n", r'capacity "inf"; expected a number > 0'),
+        ("a b inf\nb c 5\n", r'capacity "inf"; expected a finite number > 0'),
     ],
 )
 def test_invalid_capacity_is_named(tmp_path, content, said):

@@ -397,7 +397,7 @@ MISTAKES = {
     ),
     "an edge without capacity": (ROUTED, "capacity = 4.0\n", "", 'the edge ["A", "B"] has no capacity'),
     "an edge of capacity 0": (ROUTED, '"C", 2.0', '"C", 0.0', 'the edge ["B", "C"] has capacity 0.0'),
-    "an edge twice": (ROUTED, '["X", "Y"]', '["B", "A"]', "given twice"),
+    "an edge twice": (ROUTED, '["X", "Y"]', '["A", "B"]', "given twice"),
     "a self-loop": (ROUTED, '["X", "Y"]', '["X", "X"]', "self-loop"),
     "flows without a backbone": (
         ROUTED,

@@ -18,7 +18,7 @@ def read_sndlib(text: str) -> GraphData:
     Raises:
         UnreadableFile: naming the line.
     """
-    graph, section = GraphData(), ""
+    graph, section = GraphData(lacks_arrows=True), ""
     capacities, depth = SndlibCapacityReader(), 0
     for k, raw_line in enumerate(text.split("\n"), 1):
         line = raw_line.partition("#")[0].strip()

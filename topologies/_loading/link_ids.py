@@ -5,9 +5,12 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from pydantic import ValidationError
+
 from vicinal.interface.errors import Invalid, Problem, format_key_path
 from vicinal.topologies._files.naming import replace_control_characters
 from vicinal.topologies._graphs.agent_names import name_agents_in
+from vicinal.topologies._loading.validation_errors import translate_validation_errors
 from vicinal.topologies._sections.key_paths import LINK_NAMES
 
 if TYPE_CHECKING:
@@ -34,14 +37,18 @@ def note_link_names(
 
 
 @contextmanager
-def name_links_in_problems(names: Mapping[str, str]) -> Iterator[None]:
-    """Write the user's names for their ids in the problems that leave the block, which may fill ``names``."""
+def name_links_in_problems(names: Mapping[str, str], data: Mapping[str, Any]) -> Iterator[None]:
+    """Write the user's names for their ids in the problems that leave the block, which may fill ``names``.
+
+    ``data`` has the sections that the block validates.
+    """
     try:
         yield
-    except Invalid as error:
+    except (Invalid, ValidationError) as error:
         if not (changed := {i: name for i, name in names.items() if name != i}):
             raise
-        raise Invalid(*(_name_problem(problem, changed) for problem in error.problems)) from None
+        problems = error.problems if isinstance(error, Invalid) else translate_validation_errors(error, data)
+        raise Invalid(*(_name_problem(problem, changed) for problem in problems)) from None
 
 
 def _name_problem(problem: Problem, names: Mapping[str, str]) -> Problem:

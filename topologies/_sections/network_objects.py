@@ -26,15 +26,18 @@ def open_network_tables(data: dict[str, Any], keys: Sequence[str], value: object
 
 def wrap_backbone(backbone: Any) -> Any:
     """Return ``environment.backbone`` as a table."""
-    if isinstance(backbone, nx.Graph):
+    if isinstance(backbone, nx.Graph) or _has_rows(backbone):
         return {"edges": backbone}
     return _wrap_path(backbone)
 
 
 def wrap_flows(flows: Any) -> Any:
     """Return ``environment.flows`` as a table that lists the flows, or has the key ``file`` or ``ROWS``."""
-    has_rows = isinstance(flows, list) or hasattr(flows, "columns") or hasattr(flows, "__arrow_c_stream__")
-    return {ROWS: flows} if has_rows else _wrap_path(flows)
+    return {ROWS: flows} if _has_rows(flows) else _wrap_path(flows)
+
+
+def _has_rows(value: Any) -> bool:
+    return isinstance(value, list) or hasattr(value, "columns") or hasattr(value, "__arrow_c_stream__")
 
 
 def _wrap_path(value: Any) -> Any:

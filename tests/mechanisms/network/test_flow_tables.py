@@ -189,3 +189,39 @@ def test_a_frames_index_of_pairs_names_its_flows():
         {"source": "NA", "target": "7", "w": 1.0}, pd.MultiIndex.from_tuples([(0, 2), (1, 3)])
     )
     assert list(load(frame).nodes.values()) == [(0, 2), (1, 3)]
+
+
+@pytest.mark.parametrize("ends", [("source", "target"), ("From", "To"), ("src", "dst"), ("source", "to")])
+def test_flows_in_a_dict_take_the_keys_of_a_table(ends):
+    between = dict(zip(ends, ("NA", "007"), strict=True))
+    flows = {
+        "file": between | {"family": "log", "w": 2},
+        "flow 2": between | {"Path": 2, "coefficient": 0.5, "family": "log", "w": 3},
+    }
+    assert read_flows(load(flows)) == FLOWS
+    moved = load(flows, overrides={"environment.flows.file.to": "7"})
+    assert read_flows(moved)["file"] == (["NA", "7"], 1, 2)
+
+
+def test_an_override_amends_a_row_by_the_headings_of_its_table():
+    overrides = {"environment.flows.f.target": "7", "environment.flows.g.w": 5}
+    loaded = load(save("agent,source,target,family,w\nf,NA,007,log,2\ng,NA,7,log,3\n"), overrides=overrides)
+    assert read_flows(loaded) == {"f": (["NA", "7"], 1, 2), "g": (["NA", "7"], 1, 5)}
+
+
+@pytest.mark.parametrize("name", ["東京", "flow 2", "Köln"])
+@pytest.mark.parametrize(
+    ("keys", "said"),
+    [
+        ({"source": "NA"}, "to"),
+        ({"source": "NA", "target": "7", "coeficient": 2}, "coeficient"),
+        ({"source": "NA", "target": "7", "path": 0}, "path"),
+        ({"source": "NA", "target": "8"}, "to"),
+        ({"source": "NA", "from": "NA", "to": "7"}, "both give from; expected one of them"),
+    ],
+)
+def test_an_error_has_the_flows_own_name(name, keys, said):
+    good = {"source": "NA", "target": "7", "family": "log", "w": 1}
+    with pytest.raises(vicinal.ScenarioError, match=f'flows."{name}".*{said}'):
+        load({name: keys, "other": good})
+    assert load({name: good, "other": good}).private

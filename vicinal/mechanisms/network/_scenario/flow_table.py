@@ -55,49 +55,82 @@ _UTILITY_HEADINGS = frozenset({"family", "w", "s", "alpha", "theta", "sigma", "f
 _CODE_KEYS = ("function", "gradient")
 
 
-def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, str]) -> ParsedAgents | None:
+def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, str]) -> ParsedAgents:
     """If ``environment.flows`` names a file or holds rows, replace it with their flows.
 
-    Any flows that it lists beside the table amend the rows, as do those that overrides have set.
+    Any flows that it lists beside the table amend the rows, as do those that overrides have set. A listed
+    flow may have a table's headings as its keys.
 
     Raises:
         Invalid: naming the row and the column.
     """
     section = data["environment"]
     table = section.get("flows")
-    if not isinstance(table, dict) or not (is_file_reference(table) or isinstance(table.get(ROWS), list)):
-        return None
+    if not isinstance(table, dict):
+        return ParsedAgents()
+    is_file = is_file_reference(table)
+    has_rows = is_file or isinstance(table.get(ROWS), list)
     listed = {
         name: x
         for name, x in table.items()
-        if isinstance(x, dict) and name not in AgentTableFile.model_fields
+        if not has_rows or (isinstance(x, dict) and name not in AgentTableFile.model_fields)
     }
     code = {key: table[key] for key in _CODE_KEYS if key in table and key not in listed}
     reference = {key: x for key, x in table.items() if key not in listed and key not in code}
     notes: list[str] = []
-    if is_file_reference(reference):
+    headings: dict[str, str] = {}
+    records: Records = []
+    if is_file:
         headings, records = _read_file(validate_file_reference(reference, _KEY), folder, notes)
-    else:
+    elif has_rows:
         headings, records = _read_rows(reference)
-    rows = _name_rows(records, headings, notes)
+    rows = {row.agent: row for row in _name_rows(records, headings, notes)}
 
     flows: dict[str, Any] = {}
     places = {}
-    for row in rows:
-        flows[row.agent] = _pop_flow_cells(row, headings)
-        key = format_key_path(("environment", "flows", row.agent))
-        places[key] = f"{_KEY}, {row.place}"
-    section["flows"] = flows | {name: merge(flows.get(name), flow) for name, flow in listed.items()}
+    for name, row in rows.items():
+        flows[name] = _pop_flow_cells(row, headings)
+        places[format_key_path(("environment", "flows", name))] = f"{_KEY}, {row.place}"
+    for name, entry in listed.items():
+        flow, utility = _split_listed_flow(name, entry, origins)
+        if flow or not utility:
+            flows[name] = merge(flows.get(name), flow)
+        if utility:
+            rows.setdefault(name, AgentRow("", name, {})).said.update(utility)
+    section["flows"] = flows
 
-    others = list(dict.fromkeys(name for row in rows for name in row.said))
+    others = list(dict.fromkeys(name for row in rows.values() for name in row.said))
     if code or not _UTILITY_HEADINGS.isdisjoint(map(normalise_column_name, others)):
-        rows = [replace(row, said=code | row.said) for row in rows if code or row.said]
-        utilities = _insert_utilities(data, rows, folder, origins)
+        with_code = [replace(row, said=code | row.said) for row in rows.values() if code or row.said]
+        utilities = _insert_utilities(data, with_code, folder, origins)
         places |= {key: place.replace("utilities", _KEY, 1) for key, place in utilities.places.items()}
         notes += utilities.notes
     elif others:
         notes.append(f"columns that are not read: {format_name_list(others)}")
     return ParsedAgents(frozenset(flows), add_table_origins(origins, places), tuple(notes))
+
+
+def _split_listed_flow(name: str, flow: Any, origins: Mapping[str, str]) -> tuple[Any, dict[str, Any]]:
+    """Return a listed flow under the keys of ``FlowSection``, and the keys of its utility, if it has one."""
+    if not isinstance(flow, dict) or flow.keys() <= set(_FLOW_KEYS.values()):
+        return flow, {}
+    keys = {heading: _FLOW_KEYS.get(normalise_column_name(str(heading))) for heading in flow}
+    if not {"from", "to"} <= set(keys.values()):
+        keys |= {heading: key for key, heading in _find_usual_ends(list(map(str, flow))).items()}
+    path = ("environment", "flows", name)
+    headings: dict[str, str] = {}
+    for heading, key in keys.items():
+        # An override replaces the key that it means, however the scenario spells it.
+        if key in headings and format_key_path((*path, heading)) not in origins:
+            got = f"{headings[key]!r} and {heading!r} both give {key}"
+            raise invalid(format_key_path(path), got, "one of them")
+        if key is not None:
+            headings[key] = heading
+    own = {key: flow[heading] for key, heading in headings.items()}
+    others = {heading: value for heading, value in flow.items() if keys[heading] is None}
+    if _UTILITY_HEADINGS.isdisjoint(others):
+        return own | others, {}  # validation refuses any others
+    return own, others
 
 
 def _read_file(table: AgentTableFile, folder: Path, notes: list[str]) -> tuple[dict[str, str], Records]:

@@ -5,45 +5,82 @@ from typing import Any
 
 import networkx as nx
 
-from vicinal.interface.errors import invalid
+from vicinal.interface.errors import format_got, invalid
+from vicinal.topologies._files.edge_lists import find_direction_column, read_directions
 from vicinal.topologies._files.table_loading import normalise_name
+from vicinal.topologies._python_api.edge_sources import read_edge_table
 from vicinal.topologies._sections.network_objects import ROWS, wrap_backbone, wrap_flows
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies._tables.agent_table import AGENT_COLUMN, read_data_frame
 
 # The heading of a frame's index, and of the first column of a file that pandas has written.
 INDEX_COLUMN = "Unnamed: 0"
+_EDGES = "environment.backbone.edges"
 
 
 def spell_out_objects(section: dict[str, Any]) -> None:
     """Edit ``backbone`` and ``flows`` of an unvalidated ``[environment]``, so that JSON can hold them."""
     if "backbone" in section:
         section["backbone"] = backbone = wrap_backbone(section["backbone"])
-        if isinstance(backbone, dict) and isinstance(graph := backbone.get("edges"), nx.Graph):
-            listed = _list_graph(graph, directed=backbone.get("directed") is True)
+        edges = backbone.get("edges") if isinstance(backbone, dict) else None
+        if isinstance(edges, nx.Graph):
+            listed = _list_graph(edges)
             section["backbone"] = listed | backbone | {"edges": listed["edges"]}
+        elif frame := read_data_frame(edges, _EDGES):
+            section["backbone"] = backbone | {"edges": [cells for _, cells in frame[1]]}
     if "flows" in section:
         section["flows"] = flows = wrap_flows(section["flows"])
         if isinstance(flows, dict) and not isinstance(flows.get(ROWS, {}), dict | list):
             flows[ROWS] = _list_rows(flows[ROWS])
 
 
-def _list_graph(graph: nx.Graph, *, directed: bool) -> dict[str, Any]:
-    """Return the keys of a backbone for a graph. Its self-loops are on no route.
+def inline_edge_rows(section: dict[str, Any]) -> list[str]:
+    """If the backbone's edges are the rows of a frame, list them as a scenario does. Return the notices."""
+    backbone = section.get("backbone")
+    if not isinstance(backbone, dict) or not (frame := read_data_frame(backbone.get("edges"), _EDGES)):
+        return []
+    header, records = frame
+    names = backbone.get("columns") or ()
+    if not (isinstance(names, list | tuple) and len(names) != 1 and all(isinstance(x, str) for x in names)):
+        raise invalid("environment.backbone.columns", format_got(names), "a list of two or three headings")
+    notes: list[str] = []
+    try:
+        arcs, begins_at_head = read_edge_table(header, records, notes, names[:2])
+        directions: list[bool | None] = [None] * len(arcs)
+        if (column := find_direction_column(header)) is not None:
+            cells = [(f"the edge {a} -- {b}", table.get(header[column])) for a, b, table in arcs]
+            directions = read_directions(header[column], cells)
+    except ValueError as error:
+        raise invalid(_EDGES, str(error), "a frame with a row for each edge") from None
+    edges = [
+        [b, a, table, one_way] if begins_at_head else [a, b, table, one_way]
+        for (a, b, table), one_way in zip(arcs, directions, strict=True)
+        if a != b
+    ]
+    listed: dict[str, Any] = {
+        "nodes": [*dict.fromkeys(end for arc in arcs for end in arc[:2])],
+        "multigraph": True,
+    }
+    if len(names) > 2:
+        if backbone.get("capacity_by") not in (None, names[2]):
+            got = "given beside a third entry of environment.backbone.columns"
+            raise invalid("environment.backbone.capacity_by", got, "one of them")
+        listed["capacity_by"] = names[2]
+    section["backbone"] = listed | backbone | {"edges": edges}
+    return notes
 
-    Args:
-        directed: whether the backbone is declared so, in which case an undirected edge goes both ways.
-    """
+
+def _list_graph(graph: nx.Graph) -> dict[str, Any]:
+    """Return the keys of a backbone for a graph. Its self-loops are on no route."""
     for name, count in Counter(map(str, graph)).items():
         if count > 1:
             raise invalid(
                 "environment.backbone", f"two nodes of the graph read {name!r}", "names that differ"
             )
-    if directed:
-        graph = graph.to_directed(as_view=True)
-    edges = [[a, b, _select_scalars(attributes)] for a, b, attributes in graph.edges(data=True) if a != b]
+    one_way = graph.is_directed()
+    edges = [[a, b, _select_scalars(table), one_way] for a, b, table in graph.edges(data=True) if a != b]
     listed: dict[str, Any] = to_builtin_types({"nodes": list(graph), "edges": edges})
-    return listed | {"directed": graph.is_directed(), "multigraph": graph.is_multigraph()}
+    return listed | {"multigraph": graph.is_multigraph()}
 
 
 def _select_scalars(attributes: dict[Any, Any]) -> dict[str, Any]:
