@@ -31,7 +31,8 @@ def match_columns_to_parameters(rows: Rows, known: Collection[str], notes: list[
     keys = {normalise_column_name(key): key for key in sorted(known)}
     renamed, unknown = dict[str, str](), list[str]()
     for name in _column_names(rows):
-        head, dot, rest = name.partition(".")
+        # A point in a unit, as in "EUR/MWh incl. VAT", does not begin a nested key.
+        head, dot, rest = (name, "", "") if normalise_column_name(name) in keys else name.partition(".")
         key = head if head in known else keys.get(normalise_column_name(head))
         if key is None:
             unknown.append(name)
