@@ -14,7 +14,7 @@ class Terminals:
 
     def __init__(self, programs, page):
         self.folder = programs.folder
-        self.ports = {usual: str(choose_free_port()) for usual in ("1883", "8000", "8883")}
+        self.ports = {usual: str(choose_free_port()) for usual in ("1883", "1884", "8000", "8883")}
         self._programs = programs
         self._blocks = blocks(page)
         for block in self._blocks:

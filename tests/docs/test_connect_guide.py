@@ -53,6 +53,30 @@ async def poll(client, address, is_wanted):
             await asyncio.sleep(0.2)
 
 
+async def test_three_services_run_the_first_algorithm_of_the_manual(terminals):
+    function = re.search(r"(?s)def average.*?return x\n", (DOCS / "index.md").read_text("utf-8"))[0]
+    assert function in (terminals.folder / "meter.py").read_text()
+    await terminals.start_broker()
+    await terminals.start("meter.py logins/nodes.url a")
+    b = await terminals.start("meter.py logins/nodes.url b")
+    await (await terminals.follow("meter.py logins/nodes.url c")).stop()
+    await b.expect(re.search(r"then find (\S+) without", PAGE.read_text("utf-8"))[1], is_new=True)
+
+
+async def test_three_homes_share_a_transformer(terminals):
+    interval = min(8, 1 + os.getloadavg()[0] // (2 * os.cpu_count()))  # a busy machine needs longer
+    file = terminals.folder / "street.toml"
+    timing = f"interval = {interval}, guard = {0.9 * interval}, grace = {0.3 * interval}"
+    file.write_text(file.read_text().replace("interval = 10, guard = 2", timing))
+    assert await (await terminals.start("network init")).wait() == 0
+    await (await terminals.start("network broker")).expect("serving")
+    a, b = await terminals.start("home.py a"), await terminals.start("home.py b")
+    c = await terminals.follow("home.py c")
+    await asyncio.gather(a.expect("confirmed: 5.0 kW"), b.expect("confirmed: 6.0 kW"))
+    await c.stop()
+    await asyncio.gather(a.expect("confirmed: 5.5", is_new=True), b.expect("confirmed: 6.5", is_new=True))
+
+
 async def test_the_fastapi_service_joins_and_ends_with_its_node(terminals):
     pytest.importorskip("fastapi")
     broker = await terminals.start_broker()

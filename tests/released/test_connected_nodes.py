@@ -62,14 +62,16 @@ async def test_a_reply_to_the_stored_call_is_what_the_earlier_node_got(plant):
     assert reply.partition(b"async")[2] == stored_reply.partition(b"async")[2]  # after the random incarnation
 
 
-async def test_the_average_takes_the_stored_offer(plant):
+async def test_the_average_ignores_the_stored_offer_of_admm_with_a_warning(plant, caplog):
     async with (
-        plant.join("b", [BOILER], rules={"period": 0.01, "patience": 600}) as node,
+        plant.join("b", [BOILER], private=5, rules={"period": 0.01, "patience": 600}) as node,
         plant.open_client() as client,
     ):
         averaging = asyncio.create_task(live_average(node))
         client.publish(*SENT_BY_BOILER[-1])
-        assert await until(lambda: node.state.get("estimate")) == 18
+        await until(lambda: "same version of vicinal" in caplog.text)
+        assert not averaging.done()
+        assert node.state["estimate"] == 5
         averaging.cancel()
 
 
