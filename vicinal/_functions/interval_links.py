@@ -1,13 +1,13 @@
 """Exchange messages in steps with a node's neighbours, for one interval of ``run_rounds``.
 
 Each link carries numbered *steps*. An agent sends its next step once it has every neighbour's last, so no
-neighbour can need more than its last two. Each message names the terms of its sender, and is one of these:
+neighbour can need more than its last two. A message names its sender's terms, or their digest as a *key*:
 
-- ``("step", terms, number, is_repeat, content)``. The content None says that the function has returned.
+- ``("step", key, number, is_repeat, content)``. The content None says that the function has returned.
 - ``("ask", terms, number)`` asks for a step. Asking for step 0 is also the greeting.
-- ``("status", terms, asker's terms, time, has_left_out)`` answers an ask that no step can answer, so an agent
+- ``("status", terms, asker's key, time, has_left_out)`` answers an ask that no step can answer, so an agent
   that is waiting for another interval is not taken for silent.
-- ``("done", terms)`` acknowledges the last step.
+- ``("done", key)`` acknowledges the last step.
 
 Step 0 says that the sender counts the link in. The function begins only when all such links have brought
 step 0 too, so both ends of a link agree on it, or one of them never sends a message of the function.
@@ -67,6 +67,7 @@ class IntervalLinks:
         self._node = node
         self._terms = terms
         self._header = tuple(terms)
+        self._key = terms.digest()
         self._deadline = terms.start + WORKING_SHARE * terms.every
         self._links = {j: _Link() for j in node.neighbours}
         self.active = dict(self._links)
@@ -130,24 +131,24 @@ class IntervalLinks:
     def _send_step(self, contents: Mapping[Any, object], *, are_equal: bool) -> None:
         step = self._step
         if are_equal and contents and len(contents) == len(self._links):
-            self._node.broadcast(("step", self._header, step, False, next(iter(contents.values()))))
+            self._node.broadcast(("step", self._key, step, False, next(iter(contents.values()))))
         else:
             for j, content in contents.items():
-                self._node.send(j, ("step", self._header, step, False, content))
+                self._node.send(j, ("step", self._key, step, False, content))
         for j, content in contents.items():
             sent = self._links[j].sent
             sent[step] = content
             sent.pop(step - 2, None)
 
     def _repeat(self, j: Any, step: int) -> None:
-        self._node.send(j, ("step", self._header, step, True, self._links[j].sent[step]))
+        self._node.send(j, ("step", self._key, step, True, self._links[j].sent[step]))
 
     def _ask(self, j: Any) -> None:
         self._node.send(j, ("ask", self._header, self._step))
 
     def _send_status(self, j: Any, their_terms: Terms) -> None:
         has_left_out = j not in self.active and not self._links[j].sent
-        self._node.send(j, ("status", self._header, tuple(their_terms), self._node.time(), has_left_out))
+        self._node.send(j, ("status", self._header, their_terms.digest(), self._node.time(), has_left_out))
 
     # Receiving
 
@@ -184,34 +185,35 @@ class IntervalLinks:
         if (link := self._links.get(sender)) is None:  # the agent's message to itself
             return
         match body:
-            case (str(word), tuple(header), *parts) if terms := self._parse_header(header):
-                if terms is self._terms:
+            case "step", int(key), int(step), bool(is_repeat), content:
+                if key == self._key:
+                    self._take_step(sender, link, step, content, is_repeat=is_repeat)
+            case "done", int(key):
+                link.needs_nothing |= key == self._key
+            case "ask", header, int(step) if terms := parse_terms(header):
+                self._take_ask(sender, link, terms, step)
+            case "status", header, int(key), float(time), bool(has_left_out) if terms := parse_terms(header):
+                if terms == self._terms:
                     link.heard_at = self._node.time()
-                    self._take_on_own_terms(sender, link, word, parts)
-                else:
-                    self._take_on_other_terms(sender, link, terms, word, parts)
+                    link.obstacle = "has begun without hearing this agent" if has_left_out else None
+                elif key == self._key:  # or else it answers an ask of an earlier interval
+                    self._note_other_terms(link, terms, time)
             case _ if self._node.time() >= self._terms.start:
                 link.obstacle = f"sends {body!r:.100}, which is no message of run_rounds"
                 link.is_mismatched = True
 
-    def _parse_header(self, header: object) -> Terms | None:
-        terms = parse_terms(header)
-        return self._terms if terms == self._terms else terms
-
-    def _take_on_own_terms(self, sender: Any, link: _Link, word: str, parts: list[Any]) -> None:
-        match word, *parts:
-            case "step", int(step), bool(is_repeat), content:
-                self._take_step(sender, link, step, content, is_repeat=is_repeat)
-            case "ask", int(step) if step in link.sent:
-                self._repeat(sender, step)
-            case "ask", _:
-                self._send_status(sender, self._terms)
-            case "status", _, _, bool(has_left_out):
-                link.obstacle = "has begun without hearing this agent" if has_left_out else None
-            case ("done",):
-                link.needs_nothing = True
+    def _take_ask(self, sender: Any, link: _Link, terms: Terms, step: int) -> None:
+        if terms == self._terms:
+            link.heard_at = self._node.time()
+        elif terms.start >= self._terms.start:  # an earlier one may have lain in the inbox for long
+            self._note_other_terms(link, terms, terms.start)
+        if terms == self._terms and step in link.sent:
+            self._repeat(sender, step)
+        else:
+            self._send_status(sender, terms)
 
     def _take_step(self, sender: Any, link: _Link, step: int, content: object, *, is_repeat: bool) -> None:
+        link.heard_at = self._node.time()
         is_new = self._step <= step <= self._step + 1 and step not in link.arrived
         if is_new:
             link.arrived[step] = content
@@ -221,19 +223,7 @@ class IntervalLinks:
         if content is None:
             link.needs_nothing = True
             if step <= self._step or step - 1 in link.arrived:
-                self._node.send(sender, ("done", self._header))
-
-    def _take_on_other_terms(
-        self, sender: Any, link: _Link, terms: Terms, word: str, parts: list[Any]
-    ) -> None:
-        """Note an obstacle, unless the message may be left over from an earlier interval."""
-        match word, *parts:
-            case "ask", _:
-                self._send_status(sender, terms)
-                if terms.start >= self._terms.start:
-                    self._note_other_terms(link, terms, terms.start)
-            case "status", asked, float(their_time), _ if parse_terms(asked) == self._terms:
-                self._note_other_terms(link, terms, their_time)
+                self._node.send(sender, ("done", self._key))
 
     def _note_other_terms(self, link: _Link, terms: Terms, their_time: float) -> None:
         difference = self._terms.describe_difference(terms, their_time, self._node.time())

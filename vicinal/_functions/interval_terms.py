@@ -2,6 +2,7 @@
 
 import ast
 import functools
+import hashlib
 import inspect
 import json
 import textwrap
@@ -30,6 +31,10 @@ class Terms(NamedTuple):
     source: int
     rules: int
 
+    def digest(self) -> int:
+        """Return a number that stands for the terms in the frequent messages, where it is quicker."""
+        return int.from_bytes(hashlib.blake2b(json.dumps(self).encode(), digest_size=7).digest())
+
     def describe_difference(self, theirs: Terms, their_time: float, now: float) -> str | None:
         """Return what is wrong with a neighbour that has other terms, or None if it has only come late."""
         if theirs.function != self.function:
@@ -53,7 +58,7 @@ def state_terms(start: float, every: float, function: Callable[..., Any], packed
     code = getattr(inspect.unwrap(function), "__code__", None)
     rules = json.dumps(packed_rules, sort_keys=True, default=_describe_array)
     source = 0 if code is None else _checksum_source(code)
-    return Terms(float(start), float(every), name_function(function), source, zlib.crc32(rules.encode()))
+    return Terms(start, every, name_function(function), source, zlib.crc32(rules.encode()))
 
 
 def parse_terms(value: object) -> Terms | None:

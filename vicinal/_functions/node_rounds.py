@@ -68,7 +68,8 @@ async def run_rounds(
     Raises:
         TimeoutError: if there is no result in this interval. It says whom the agent waited for, and why.
         TypeError, ValueError: at once, for a mechanism, masked sums, one-way edges or ``node.parse``.
-        Exception: that of the function, or for a message that ``vicinal.run`` would refuse.
+        Exception: that of the function, or for a message that ``vicinal.run`` would refuse. There is no
+            ``config.world``.
 
     Examples:
         >>> import vicinal
@@ -87,7 +88,7 @@ async def run_rounds(
     """
     _require_function(function)
     _require_suitable_node(node)
-    _require_times(every, patience)
+    every, patience = _read_times(every, patience)
     rules = _pack_copy(dict(node.rules), "node.rules")
     number = _find_next_interval(node.time(), every)
     links = IntervalLinks(node, state_terms(number * every, every, function, rules))
@@ -246,7 +247,8 @@ def _require_suitable_node(node: Node) -> None:
         raise ValueError(f"run_rounds: the rules have {MASKED_SUMS}, whose keys only vicinal.run hands out")
 
 
-def _require_times(every: Any, patience: Any) -> None:
+def _read_times(every: Any, patience: Any) -> tuple[float, float | None]:
+    """Return both as floats. In float32, for one, a Unix time would be minutes off."""
     if not (isinstance(every, Real) and 0 < float(every) < math.inf):
         raise ValueError(f"run_rounds: got every={every!r:.100}; expected a positive number of seconds")
     longest = WORKING_SHARE * float(every)
@@ -254,3 +256,4 @@ def _require_times(every: Any, patience: Any) -> None:
         raise ValueError(
             f"run_rounds: got patience={patience!r:.100}; expected None, or seconds between 0 and {longest:g}"
         )
+    return float(every), None if patience is None else float(patience)
