@@ -11,7 +11,7 @@ from vicinal.node._values.instances import UnreadableInstance, list_gained_field
 from vicinal.node._values.tags import is_tagged
 
 
-def decode_as_own_classes(encoded: Any, warn: Callable[[str, str], None]) -> Any:
+def decode_as_own_classes(warn: Callable[[str, str], None], encoded: Any) -> Any:
     """Decode a message or a reply, and ignore the fields that the sender's classes have gained.
 
     Args:

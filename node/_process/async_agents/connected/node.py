@@ -1,7 +1,6 @@
 """The node that ``vicinal.connect`` gives."""
 
-from collections.abc import Hashable
-from typing import TYPE_CHECKING, Any, NoReturn, TypedDict
+from typing import TYPE_CHECKING, NoReturn, TypedDict
 
 from vicinal.errors import UserError
 from vicinal.node._async.node import Node
@@ -55,11 +54,6 @@ class ConnectedNode(Node):
             "dropped": dict(port.dropped),
             "clock_difference": round(driver.clock.measure_difference(), 3) or 0.0,  # and never -0.0
         }
-
-    async def call(self, to: Hashable, body: object) -> Any:
-        """Do as ``Node.call``."""
-        self.__driver.require_usable()  # a call to the node itself would not meet the driver
-        return await super().call(to, body)
 
     async def saved(self) -> None:
         """Do as ``Node.saved``.
