@@ -5,6 +5,7 @@ import itertools
 import re
 import xml.dom.minidom
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -31,6 +32,7 @@ from vicinal._show.graph_layout import lay_out_graph
 from vicinal._show.round_counts import describe_play_rounds
 from vicinal.errors import UserError
 from vicinal.interface._run_data.record import Record
+from vicinal.mechanisms.apex._evaluation import gain_history
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:
@@ -79,6 +81,16 @@ def test_only_geometrically_shrinking_series_get_a_log_axis(runs: dict[str, Path
 def test_one_shot_allocation_plots_the_graph(tmp_path: Path):
     run = made_up(recorded(tmp_path, rounds=1), n=5, optimal_allocation=optimum(5))
     assert figure.overview_panel_names(run) == ("graph",)
+
+
+def test_a_figure_replays_an_auction_only_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    out = tmp_path / "run"
+    vicinal.run("apex-matching-9", overrides=["mechanism.rounds=20"], lockstep=True, plot=False, out=out)
+    replay = Mock(wraps=gain_history.assignment_gain_history)
+    monkeypatch.setattr(gain_history, "assignment_gain_history", replay)
+    runs = open_runs([out])
+    figure.build_figure(runs, ["convergence", "certificates"])
+    assert replay.call_count == 1
 
 
 def test_every_metric_is_among_those_drawn():

@@ -4,12 +4,13 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, override
 
 import numpy as np
-from matplotlib.text import Annotation
+from matplotlib.text import Annotation, Text
 
 from vicinal._show.figures.canvas import BESIDE_PANEL
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.transforms import Bbox
 
     from vicinal._show.figures.canvas import CurveLabel
 
@@ -18,7 +19,8 @@ _POINTER = {
     "color": "#b0b0b0",  # in the curve's colour, it would look like more data
     "linewidth": 0.5,
     "relpos": (0.0, 0.5),
-    "shrinkA": 1,
+    "patchA": None,  # it starts at the name's edge, and clipping it to the name's box is slow
+    "shrinkA": 3,
     "shrinkB": 2,
 }
 _GAP = 0.04  # between the panel and the names, in widths of the panel
@@ -84,6 +86,12 @@ class _Name(Annotation):
         )
         self.given_place = self.xyann
         self._column = column
+
+    @override
+    def get_window_extent(self, renderer: Any = None) -> Bbox:
+        """Leave out the pointer, which takes long to measure, and lies between the name and the panel."""
+        self._column.arrange()
+        return Text.get_window_extent(self, renderer)
 
     @override
     def update_positions(self, renderer: Any) -> None:

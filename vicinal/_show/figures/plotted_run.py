@@ -158,6 +158,11 @@ class PlottedRun:
         return {}
 
     @cached_property
+    def derived_curves(self) -> dict[str, tuple[Integers, NDArray[np.float64], tuple[str, ...]] | None]:
+        """What ``Quantity.read`` has returned, by the quantity's key. That may take a replay of the run."""
+        return {}
+
+    @cached_property
     def start_values(self) -> dict[str, dict[str, float]]:
         """What each simulated async agent recorded first, if that changed before the first sample."""
         reports = self.read_reports() if self.loaded._has_async_agents else {}
@@ -201,7 +206,7 @@ class PlottedRun:
             )
         return costs
 
-    @property
+    @cached_property
     def ending(self) -> RunEnding:
         """How the run ended. One without a result has failed."""
         if not self.ended:

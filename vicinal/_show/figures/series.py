@@ -107,8 +107,10 @@ def series_of_quantity(
     elif run.directory is not None and run.loaded.family._list_unrepeatable(run.loaded, run.directory):
         return []  # these curves are computed from the record, which would give wrong ones
     else:
-        recorded = quantity.read(run.record, run.loaded.game(), run.largest_component)
-        if recorded is None:
+        if quantity.key not in run.derived_curves:
+            derived = quantity.read(run.record, run.loaded.game(), run.largest_component)
+            run.derived_curves[quantity.key] = derived
+        if (recorded := run.derived_curves[quantity.key]) is None:
             return []
         rounds, lines, names = recorded
         values = lines[:, :, None]
