@@ -66,6 +66,8 @@ def _replace_ids(text: str, nodes: Mapping[str, Hashable]) -> str:
     agent_places = {k for match in _CALLED_AGENTS.finditer(text) for k in range(*match.span())}
 
     def rename(word: re.Match[str]) -> str:
+        if word[0] not in nodes:
+            return word[0]
         name = name_agent(word[0], nodes)
         is_ambiguous = _could_change_meaning(word[0], name) and word.start() not in agent_places
         is_named = word[0] in name and text.startswith(name, max(0, word.start() - name.find(word[0])))
