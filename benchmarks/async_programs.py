@@ -1,9 +1,9 @@
 """Print the tables on whole programs of async agents: ``python -m benchmarks.async_programs [PART ...]``.
 
-``simpy`` runs eight programs in vicinal, with their start, checks and saving, and their twins in SimPy. The
-sides take turns, every result is checked, and the least CPU time counts. If SimPy is missing, it is installed
-into a folder of its own inside the environment. ``sizes`` runs each job in a new process, after a small one
-that does the imports. By default both parts run, in about two CPU minutes.
+``simpy`` runs eight programs in vicinal, with their start, checks and saving, on bare asyncio, and as twins
+in SimPy. The sides take turns, every result is checked, and the least CPU time counts. If SimPy is missing,
+it is installed into a folder of its own inside the environment. ``sizes`` runs each job in a new process,
+after a small one that does the imports. By default both parts run, in about two CPU minutes.
 """
 
 import argparse
@@ -28,6 +28,7 @@ import numpy as np
 import vicinal
 from benchmarks import async_program_agents as agents
 from benchmarks.async_agents import install_simulators
+from benchmarks.peers import with_asyncio
 
 RAFT = Path(__file__).parent.parent / "docs" / "examples" / "agents" / "raft.py"
 SWEEP_LOSSES = [0.0, 0.2]
@@ -38,10 +39,10 @@ SWEEP_SECONDS = 5
 
 @dataclass(frozen=True)
 class Program:
-    """A program for both sides, each of which returns the messages sent, the return values and the states.
+    """A program for all sides, each of which returns the messages sent, the return values and the states.
 
     Attributes:
-        inputs, options: the arguments that both sides get, and those that only vicinal gets.
+        inputs, options: the arguments that all sides get, and those that only vicinal gets.
     """
 
     door: Callable
@@ -60,6 +61,9 @@ class Program:
 
         twin = getattr(with_simpy, self.agent.__name__)
         return with_simpy.run(self.graph, twin, self.duration, **self.inputs)
+
+    def in_asyncio(self):
+        return with_asyncio.run(self.graph, self.agent, self.duration, **self.inputs)
 
 
 class PushSumSweep:
@@ -86,6 +90,12 @@ class PushSumSweep:
     def in_simpy(self):
         from benchmarks.peers import with_simpy
 
+        return self._run_all(with_simpy.run, with_simpy.push_sum)
+
+    def in_asyncio(self):
+        return self._run_all(with_asyncio.run, agents.push_sum)
+
+    def _run_all(self, run, agent):
         messages = 0
         errors = []
         for loss in SWEEP_LOSSES:
@@ -93,7 +103,7 @@ class PushSumSweep:
                 graph = draw_small_graph(seed)
                 numbers = draw_numbers(graph, seed)
                 inputs = numbers, SWEEP_RULES, loss, seed
-                sent, values, _ = with_simpy.run(graph, with_simpy.push_sum, SWEEP_SECONDS, *inputs)
+                sent, values, _ = run(graph, agent, SWEEP_SECONDS, *inputs)
                 messages += sent
                 errors.append(max(abs(x - mean_of(numbers)) for x in values.values()))
         return messages, errors, None
@@ -227,12 +237,13 @@ def measure_microseconds(side, is_right):
 def compare_with_simpy(turns):
     if importlib.util.find_spec("simpy") is None:
         install_simulators()
-    print("| program | called with | vicinal, µs | SimPy, µs | times as slow |\n|---|---|---|---|---|")
+    columns = ["program", "called with", "vicinal, µs", "SimPy, µs", "bare asyncio, µs", "vicinal / SimPy"]
+    print("|", " | ".join(columns), "|\n" + "|---" * len(columns) + "|")
     for name, program in list_programs().items():
-        sides = (program.in_vicinal, program.in_simpy)
+        sides = (program.in_vicinal, program.in_simpy, program.in_asyncio)
         times = [[measure_microseconds(side, program.is_right) for side in sides] for _ in range(turns)]
-        ours, theirs = np.min(times, axis=0)
-        print(f"| {name} | {ours:.0f} | {theirs:.0f} | {ours / theirs:.1f} |", flush=True)
+        ours, theirs, bare = np.min(times, axis=0)
+        print(f"| {name} | {ours:.0f} | {theirs:.0f} | {bare:.0f} | {ours / theirs:.1f} |", flush=True)
 
 
 def prepare_gossip(size, seconds):
