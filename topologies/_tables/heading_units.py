@@ -12,11 +12,18 @@ _SIZE_OF_PREFIX = {prefix.lower(): size for prefix, size in WATTS.items()}
 _PER = r"(?:/|(?<![a-z])(?:p[aeo]r|pro|pr\.?|je|an?|each|every)[ ])"
 _DEGREE = r"(?:(?:[°o˚]|deg(?:rees?)?\.?|grad)[ ]?)?(?:celsius|fahrenheit|kelvin|[cfk])|°|deg(?:rees?)?"
 _TIME = r"(?:s|sec|second|min|minute|h|hr|hour|d|day)s?"
+# Spellings to replace before ``respell_units``, which would turn "kW h-1" into "kWh-1".
+_SPELLINGS = (
+    (rf"[ ·⋅*.]({_TIME})\^?-1", r"/\1"),
+    (r"(?<![a-z])(?:std|stunde|heure|hora|uur)(?![a-z])|(?<=\d)hr", "h"),
+    (r"wattstunden?", "watt-hours"),
+    (r"giga[- ]?watts?", "GW"),
+)
 # One factor of a unit, such as "/15 min", "MW2h" or "kW-1".
 _FACTOR = re.compile(
     rf"""(?:(?P<per>{_PER})[ ]*(?:(?P<count>[1-9]\d{{0,5}})[ -]?)?)?
     (?<![a-z])(?:
-        (?P<prefix>[kmgt]?)(?:(?P<watt>watts?|w(?:p|peak)?|va)(?:\^?(?P<square>2)(?=h))?(?P<hour>h)?|j)
+        (?P<prefix>[kmgt]?)(?:(?P<watt>watts?|w(?:p|peak|t)?|va)(?:\^?(?P<square>2)(?=h))?(?P<hour>h)?|j)
       | (?P<time>{_TIME})
       | (?P<degree>{_DEGREE})
     )(?:\^?(?P<exponent>-?[12]))?(?![a-z\d])""",
@@ -28,13 +35,17 @@ _REMARK = re.compile(
     |gross|netto|brutto|total|mean|average|avg|initial|final|target|needed|required|optional|default|limit
     |upper|lower|up|down|ac|dc|el|elec|electric|electrical|th|thermal|charge|charging|discharge|discharging
     |input|output|import|export|grid|battery|room|indoor|outdoor|forecast|measured|estimated?|est|approx
+    |new|fixed|variable|marginal|energy|power|temperature|elektrisch|thermisch
     |fuel|cost|price|incl|excl|vat|tax|(?:[13]|single|three)[- ]?ph(?:ase)?|(?:19|20)\d\d
     |at|arrival|departure|and|or|in)(?![a-z\d])\.?""",
     re.I | re.X,
 )
 _MULTIPLE = r"thousand|million|['’]000"
-_SCALE = re.compile(rf"[\d%]|{_PER}|percent|{_MULTIPLE}", re.I)
-_SCALE_AFTER = re.compile(rf"^ *(?:{_PER} *\w|\^|[x\u00d7*·] ?\d)|{_PER} ?\d* ?{_TIME}\b|{_MULTIPLE}", re.I)
+_PERIODIC = r"daily|weekly|monthly|yearly|annual|p\.a\."
+_SCALE = re.compile(rf"[\d%]|{_PER}|percent|{_MULTIPLE}|{_PERIODIC}", re.I)
+_SCALE_AFTER = re.compile(
+    rf"^ *(?:{_PER} *\w|\^|[x\u00d7*·] ?\d|m[23])|{_PER} ?\d* ?{_TIME}\b|{_MULTIPLE}|{_PERIODIC}", re.I
+)
 
 
 class Unit(NamedTuple):
@@ -60,10 +71,11 @@ class Unit(NamedTuple):
 def remove_remarks(text: str) -> str:
     """Return a text in the usual spelling of units, and without words such as ``max`` or ``AC``."""
     text = unicodedata.normalize("NFKC", text).replace("\u2212", "-").replace("\u2044", "/")
+    text = re.sub(r"\)(?=\^?-?\d)", "", text.replace("**", "^"))  # (MWh)² is MWh²
     text = re.sub(r"[\s_()]+", " ", text)
-    text = re.sub(rf"(?i)[ ·⋅*.]({_TIME})\^?-1", r"/\1", text)  # or "kW h-1" would become "kWh-1"
-    text = respell_units(re.sub(r"(?i)giga[- ]?watts?", "GW", text))
-    return " ".join(_REMARK.sub(" ", text).split())
+    for spelling, usual in _SPELLINGS:
+        text = re.sub(spelling, usual, text, flags=re.I)
+    return " ".join(_REMARK.sub(" ", respell_units(text)).split())
 
 
 def may_scale_unit(text: str) -> bool:
