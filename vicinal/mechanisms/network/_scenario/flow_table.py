@@ -68,22 +68,11 @@ def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, 
     table = section.get("flows")
     if not isinstance(table, dict):
         return ParsedAgents()
-    is_file = is_file_reference(table)
-    has_rows = is_file or isinstance(table.get(ROWS), list)
-    listed = {
-        name: x
-        for name, x in table.items()
-        if not has_rows or (isinstance(x, dict) and name not in AgentTableFile.model_fields)
-    }
+    listed = _select_listed_flows(table)
     code = {key: table[key] for key in _CODE_KEYS if key in table and key not in listed}
     reference = {key: x for key, x in table.items() if key not in listed and key not in code}
     notes: list[str] = []
-    headings: dict[str, str] = {}
-    records: Records = []
-    if is_file:
-        headings, records = _read_file(validate_file_reference(reference, _KEY), folder, notes)
-    elif has_rows:
-        headings, records = _read_rows(reference)
+    headings, records = _read_table(reference, folder, notes)
     rows = {row.agent: row for row in _name_rows(records, headings, notes)}
 
     flows: dict[str, Any] = {}
@@ -108,6 +97,26 @@ def inline_flow_table(data: dict[str, Any], folder: Path, origins: Mapping[str, 
     elif others:
         notes.append(f"columns that are not read: {format_name_list(others)}")
     return ParsedAgents(frozenset(flows), add_table_origins(origins, places), tuple(notes))
+
+
+def _select_listed_flows(table: dict[str, Any]) -> dict[str, Any]:
+    """Return the entries of ``environment.flows`` that are flows, and no keys of its file or frame."""
+    if not (is_file_reference(table) or isinstance(table.get(ROWS), list)):
+        return table
+    return {
+        name: x
+        for name, x in table.items()
+        if isinstance(x, dict) and name not in AgentTableFile.model_fields
+    }
+
+
+def _read_table(
+    reference: Mapping[str, Any], folder: Path, notes: list[str]
+) -> tuple[dict[str, str], Records]:
+    """Return the headings and the rows of the file or frame, which are empty if there is neither."""
+    if is_file_reference(reference):
+        return _read_file(validate_file_reference(reference, _KEY), folder, notes)
+    return _read_rows(reference) if reference else ({}, [])
 
 
 def _split_listed_flow(name: str, flow: Any, origins: Mapping[str, str]) -> tuple[Any, dict[str, Any]]:
