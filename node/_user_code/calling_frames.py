@@ -6,8 +6,9 @@ They go on after the call, and may then read the agents' variables. ``own_variab
 import asyncio
 import sys
 import traceback
+from collections.abc import Iterable, Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any
 
@@ -20,28 +21,48 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
+class GivenInputs:
+    """The arguments ``rules`` and ``private`` of a call."""
+
+    rules: object = None
+    private: object = None
+
+    def list_private(self) -> Iterable[object]:
+        """Return the agents' private inputs, unless a function or a table gives them."""
+        if isinstance(self.private, Mapping):
+            return self.private.values()
+        return self.private if isinstance(self.private, list | tuple) else ()
+
+
+@dataclass(frozen=True)
 class Callers:
     """The user's code around a call.
 
     Attributes:
         frames: the functions that are running in any thread or task, and the fixtures that have yielded.
         functions: the user's functions that the call runs outside the agents, such as metrics.
+        inputs: the originals of the call's inputs, of which its configurations have only copies.
     """
 
     frames: list[FrameType]
     functions: tuple[object, ...] = ()
+    inputs: GivenInputs = field(default_factory=GivenInputs)
 
 
 _CALLERS: ContextVar[Callers | None] = ContextVar("callers", default=None)
 
 
-def note_callers(*functions: object) -> AbstractContextManager[None]:
+def note_callers(
+    *functions: object, rules: object = None, private: object = None
+) -> AbstractContextManager[None]:
     """Record the current callers for the ``with`` block, which may run the agents in another thread.
 
     Args:
         functions: as for ``Callers``.
+        rules, private: the call's arguments of these names.
     """
-    return set_in_block(_CALLERS, Callers(_list_frames(), tuple(filter(callable, functions))))
+    callers = Callers(_list_frames(), tuple(filter(callable, functions)), GivenInputs(rules, private))
+    return set_in_block(_CALLERS, callers)
 
 
 def find_callers() -> Callers:

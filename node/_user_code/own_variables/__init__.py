@@ -14,6 +14,7 @@ Read ``variables.py`` first, which decides what to copy. It relies on these modu
 - ``copies.py`` makes the copies, and ``current.py`` swaps them in.
 
 ``watching.py`` asks the user to declare a variable if it is unclear whether agents are meant to share it.
+It also asks about a monitor in the agents' inputs, whose changes ``inputs.py`` finds.
 
 In this package, an *address* is an object's ``id``, and a *label* is a variable's name in notices.
 """

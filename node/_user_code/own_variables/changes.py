@@ -50,7 +50,7 @@ class CopyComparison:
         """Compare an agent's copies after each of its steps, to find even a change that it undoes later."""
         if self.handles:
             outlines = {handle: _outline(slots[handle].value) for handle in self.handles}
-            variables.after_step = functools.partial(self._look_after_step, slots, outlines)
+            variables.after_step.append(functools.partial(self._look_after_step, slots, outlines))
 
     def _look_after_step(
         self, slots: Mapping[VariableHandle, Slot], outlines: dict[VariableHandle, object]

@@ -54,6 +54,7 @@ class Readers:
         self._followed: dict[int, object] = {id(x): x for x in entry_points if callable(x)}
         self._keys: set[object] = set()
         self._values: set[int] = set()  # the addresses of the mutable values that the code reaches
+        self._reached: set[int] = set()  # those of all values, also of streams and events
         self._whole: set[int] = set()  # the addresses of the namespaces of which it may read any entry
         self._holders: dict[int, Mapping[str, Any]] = {}  # the attributes of objects, classes and modules
         self._attributes: set[str] = set()
@@ -127,6 +128,7 @@ class Readers:
                     self._followed[id(part)] = part
                     self._add_function(part, wrapped)
                 continue
+            self._reached.add(id(part))
             if not is_constant(part, ()) or is_mock(part):
                 self._values.add(id(part))
             kind = part if isinstance(part, type) else type(part)
@@ -163,6 +165,11 @@ class Readers:
 
     def _list_attributes(self) -> set[tuple[int, str]]:
         return {(key, name) for key, table in self._holders.items() for name in self._attributes & {*table}}
+
+    def list_reached(self) -> set[int]:
+        """Return the addresses of the objects that the code can see."""
+        self._follow_attributes()
+        return self._reached
 
     def select(self, handles: Iterable[VariableHandle]) -> set[VariableHandle]:
         """Return those of the variables that the code can see."""

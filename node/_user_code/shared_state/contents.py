@@ -34,7 +34,7 @@ def list_parts(value: object, is_users: Callable[[type], bool], limit: int = _MA
             break
         if type(part) not in PLAIN_TYPES and id(part) not in opened:
             opened.add(id(part))
-            parts.extend(itertools.islice(_list_children(part, is_users, limit), limit - len(parts)))
+            parts.extend(itertools.islice(list_children(part, is_users, limit) or (), limit - len(parts)))
     return parts
 
 
@@ -50,7 +50,8 @@ def is_mock(value: object) -> bool:
     return issubclass(type(value), getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ()))
 
 
-def _list_children(value: Any, is_users: Callable[[type], bool], limit: int) -> Iterable[object]:
+def list_children(value: Any, is_users: Callable[[type], bool], limit: int) -> Iterable[object] | None:
+    """Return what a value holds directly, or None if it is not opened. ``limit`` is for a dict's entries."""
     kind = type(value)
     if issubclass(kind, dict):
         return itertools.chain.from_iterable(list_entries(value, limit))
@@ -67,7 +68,7 @@ def _list_children(value: Any, is_users: Callable[[type], bool], limit: int) -> 
         return list_attributes(value)
     if kind.__module__ in _GRAPH_MODULES:
         return [vars(value).get(table) for table in ("graph", "_node", "_adj")]
-    return ()
+    return None
 
 
 def list_entries(table: dict[Any, Any], limit: int) -> list[tuple[object, object]]:

@@ -4,9 +4,10 @@ import threading
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from vicinal._base.context_blocks import set_in_block
 from vicinal._caller.scenario_code import list_scenario_agent_code
 from vicinal._caller.scenario_variables import (
     find_variables,
@@ -18,6 +19,7 @@ from vicinal._caller.scenario_variables import (
 )
 from vicinal.errors import UserError
 from vicinal.node._user_code.own_variables.current import OwnVariables, Slot
+from vicinal.node._user_code.own_variables.inputs import KNOWN_PLACES, Places
 
 if TYPE_CHECKING:
     from vicinal.node._user_code.own_variables.handles import VariableHandle
@@ -37,11 +39,13 @@ class SweepVariables:
         of_metrics: each variable of ``metrics`` that is one of those, with that one. A script's ``metrics``
             is copied apart from its agents.
         needs_originals: whether agents add to one that is read after the sweep, as a copy would not be.
+        input_places: as in ``Watching``.
     """
 
     renewed: frozenset[str] = frozenset()
     of_metrics: frozenset[tuple[_Name, _Name]] = frozenset()
     needs_originals: bool = False
+    input_places: Places = field(default_factory=dict)
 
     @contextmanager
     def renew(self, loaded: LoadedScenario) -> Iterator[None]:
@@ -51,7 +55,7 @@ class SweepVariables:
             variables = find_variables(loaded, dict.fromkeys(self.renewed, "shared"))
             variables.share_with(list_scenario_conditions(loaded))
             slots = variables.copy_shared().slots
-        with _swap_in(slots):
+        with _swap_in(slots), set_in_block(KNOWN_PLACES, self.input_places):
             yield
 
     @contextmanager
@@ -75,6 +79,7 @@ def plan_sweep_variables(
     renewed: set[str] = set()
     of_metrics: set[tuple[_Name, _Name]] = set()
     needs_originals = False
+    input_places: dict[str, Sequence[Sequence[int]]] = {}
     for loaded in filter(list_scenario_agent_code, select_distinct(variants)):
         variables = find_variables(loaded)
         watching = find_watchers(loaded, variables)
@@ -86,12 +91,13 @@ def plan_sweep_variables(
             *watching.list_lost(logs if in_workers else (), f"use one job, {advice}"),
         ]
         refuse_faults(loaded, notices)
+        input_places.update(watching.input_places)
         handles = {*variables.shared, *(x for x in variables.add_only if x.label in watching.read_in_call)}
         renewed.update(handle.label for handle in handles)
         if handles and metrics is not None:
             of_metrics.update(_match_handles(variables, handles, metrics))
         needs_originals |= any(handle.label in watching.read_only_later for handle in logs)
-    return SweepVariables(frozenset(renewed), frozenset(of_metrics), needs_originals)
+    return SweepVariables(frozenset(renewed), frozenset(of_metrics), needs_originals, input_places)
 
 
 def _match_handles(
