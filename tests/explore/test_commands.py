@@ -187,7 +187,7 @@ def test_explore_prints_a_command_that_replays_its_failure(command, scenario):
 
 @pytest.mark.extended("starts another program")
 def test_a_pass_says_what_was_not_tried(command, scenario):
-    words = ["--explore", "--seed", 3, "--steps", 1500, "--without", "loss,delay", "--without", "crash,pause"]
+    words = ["--explore", "--seed", 3, "--steps", 2500, "--without", "loss,delay", "--without", "crash,pause"]
     data = json.loads(command("simulate", scenario, *words, "--quiet-period", 0.5, "--json", "--quiet"))
     assert (data["failure"], data["faults"], data["quiet"]) == (None, {}, 0.5)
     assert data["not_tried"][:4] == ["loss", "delay", "crash", "pause"]
