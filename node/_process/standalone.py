@@ -273,7 +273,9 @@ class StandaloneHost:
 
     def _publish_empty_report(self, agent: str, kind: str) -> None:
         _, connection = self._host.outlets[agent]
-        connection.publish(topics.report(self._start["run"], agent), report_format.encode_report(kind, {}))
+        report = report_format.encode_report(kind, {})
+        # A batch is written at once. All else waits for the event loop, which the next step may block.
+        connection.publish_batch([(topics.report(self._start["run"], agent), report)])
 
     def _list_watchers(self) -> list[Coroutine[Any, Any, None]]:
         """Return what a subclass runs beside the agents. The agents stop if one of these ends."""

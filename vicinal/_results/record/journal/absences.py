@@ -1,7 +1,8 @@
 """Log when agents are absent from a run, and when they are back.
 
-Each process of agents sends a sign of life at a fixed interval, even if they are idle. Only the runner or the
-recorder receives it, and only the event log depends on it, so silence never fails a run.
+Each process of agents sends a sign of life at a fixed interval, even if they are idle, and between their
+steps. Only the runner or the recorder receives it, and only the event log depends on it, so silence never
+fails a run.
 """
 
 import asyncio
@@ -10,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from vicinal._results.record.journal.events import MAX_EVENTS, RunEventLog, read_events, summarise_agents
-from vicinal.node._process.report_format import SIGN_OF_LIFE_INTERVAL
+from vicinal.node._process.report_format import MAX_SIGN_AGE_AT_STEP, SIGN_OF_LIFE_INTERVAL
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,9 +20,10 @@ STOPPED = "stopped"
 DOWN = "down"
 SILENT = "silent"
 BACK = "back"
+_LONG_STEP_SECONDS = 3.0  # a shorter step never causes a silence
 # A process is silent after this many seconds without a sign of life. With the polls here and in the page, it
 # is shown so within 5 s.
-SILENCE_SECONDS = 3.0
+SILENCE_SECONDS = MAX_SIGN_AGE_AT_STEP + _LONG_STEP_SECONDS
 POLL_SECONDS = 0.5
 # Long steps can cause a silence in every round. Each takes two events, and half the log is kept for faults.
 _MAX_SILENCES = MAX_EVENTS // 4
