@@ -177,10 +177,10 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
     """
     from vicinal._results.record.run_files.directory import read_meta
 
-    has_runs = path.is_dir() and not (path / "meta.json").exists() and resolve_newest_run(path) != path
-    if not has_runs or not listed:
-        read_meta(resolve_newest_run(path))
-    return has_runs and listed
+    if listed and path.is_dir() and not (path / "meta.json").exists():
+        return True  # even if it has no run yet
+    read_meta(resolve_newest_run(path))
+    return False
 
 
 def _save_page(run_dir: Path, file: Path) -> int:

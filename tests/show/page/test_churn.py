@@ -1,12 +1,14 @@
 """Test in Chromium that the views of a trace show who is absent, and claim no presence that is not known."""
 
 import json
+import time
 from pathlib import Path
 
 import networkx as nx
 import pytest
 
 import vicinal
+from vicinal._results.record.journal.events import read_events
 from vicinal._results.record.run_files.directory import mark_run_live
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
@@ -87,3 +89,53 @@ def test_a_live_round_claims_no_presence_of_an_agent_that_has_yet_to_report(eyes
     assert not page.is_visible(".incomplete")
     assert "incomplete" not in page.inner_text(".log")
     assert eyes.complaints == []
+
+
+def greet_slowly(config):
+    for _ in range(ROUNDS):
+        time.sleep(config.rules["step"])  # as for an audience
+        yield vicinal.Say(1, record={"x": 1})
+    return 1
+
+
+def wait_for_round(eyes, round_, states):
+    """Wait until "All agents" has these states in a round."""
+    cells = "[...document.querySelectorAll('.table tbody tr')].map((row) => row.cells[1].textContent).join()"
+    eyes.until(f"document.querySelector('#where').textContent.startsWith('round {round_}')")
+    eyes.until(f"{cells} === '{','.join(states)}'")
+
+
+@pytest.mark.processes
+def test_a_slow_run_under_churn_has_the_states_of_its_result_and_no_silence(eyes):
+    # The five steps of a round take four seconds, in which their one process does nothing else.
+    options = {"links": CHURN, "rules": {"step": 0.8}, "hosts": 1, "trace": True, "plot": False}
+    result = vicinal.run(nx.cycle_graph(5), greet_slowly, out="run", **options)
+    assert read_events(Path("run")) == []
+    assert min(map(len, result.present)) < 5
+    result.save_page("run.html")
+    eyes.open(Path("run.html").resolve().as_uri())
+    for round_, present in enumerate(result.present):
+        assert eyes.page.inner_text(".clock") == f"round {round_}"
+        wait_for_round(eyes, round_, ["running" if i in present else "absent" for i in range(5)])
+        heads = eyes.page.locator(".states tbody th").all_inner_texts()
+        assert heads == [str(i) if i in present else f"{i} absent" for i in range(5)]
+        eyes.page.keyboard.press("ArrowRight")
+    assert eyes.complaints == []
+
+
+@pytest.mark.parametrize("trace", [False, True])
+def test_absence_outranks_silence_in_every_part_of_the_page(trace, eyes):
+    result = vicinal.run(nx.cycle_graph(5), greet, links=CHURN, trace=trace, lockstep=True, out="run")
+    silence = {"time": 0.0, "kind": "silent", "text": "all", "agents": list(result.nodes), "lasts": None}
+    Path("run/events.jsonl").write_text(f"{json.dumps(silence)}\n")
+    result.save_page("run.html")
+    page = eyes.page
+    eyes.open(Path("run.html").resolve().as_uri())
+    for round_ in range(1, ROUNDS - 1):
+        page.locator(".slider" if trace else "#slider").fill(str(round_))
+        states = ["silent" if i in result.present[round_] else "absent" for i in range(5)]
+        wait_for_round(eyes, round_, states)
+        if trace:
+            heads = page.locator(".states tbody th").all_inner_texts()
+            assert heads == [f"{i} {state}" for i, state in enumerate(states)]
+    assert min(map(len, result.present[1 : ROUNDS - 1])) < 5

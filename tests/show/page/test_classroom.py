@@ -73,7 +73,7 @@ def test_each_table_agrees_with_the_trace_in_every_step(every, show, page, eyes)
     for step in (0, 1, 2, 3, 4, 4):  # the result keeps the last record
         column = {i: WORDS.get(str(values[step]), str(values[step])) for i, values in RECORDS.items()}
         assert read_column(page, TRACE, "distance") == column
-        in_table = [text.replace("1.5", "1.5000") for text in column.values()]
+        in_table = list(column.values())
         wait_for_column(eyes, "distance", in_table)
         wait_for_column(eyes, "pair, entry 1", in_table)
         page.keyboard.press("ArrowRight")
@@ -97,7 +97,7 @@ def test_without_a_trace_a_final_value_is_exact_or_has_its_round(show, page):
     assert read_column(page, "#details table", "distance") == {
         "c": "NaN",
         "b": "∞",
-        "d": "6.000 (after round 1)",
+        "d": "6 (after round 1)",
     }
 
 

@@ -235,3 +235,27 @@ def test_the_curve_of_a_live_run_is_fetched_again(folder, served, eyes) -> None:
     longer = {"of": "error", "rounds": [0, 1], "values": [1, 0.125]}
     page.route("**/distance?*", lambda route: route.fulfill(json=longer))
     eyes.until("window.ends[0] === 0.125")
+
+
+def halve_and_fail(config):
+    for k in range(4):
+        yield vicinal.Say(record={"level": -(2.0**-k)})
+    raise ValueError("the <b>sensor</b> is broken")
+
+
+@pytest.mark.browser
+@pytest.mark.extended("drives a browser")
+def test_an_empty_list_fills_and_shows_a_failed_runs_reason_and_curve(tmp_path, served, eyes) -> None:
+    (tmp_path / "runs").mkdir()
+    page = eyes.page
+    eyes.open(served(tmp_path / "runs", "--list"))
+    assert "no run yet" in page.inner_text("#hint")
+    with pytest.raises(vicinal.RunFailed):
+        vicinal.run([(0, 1)], halve_and_fail, lockstep=True, out=tmp_path / "runs/crashed")
+    read_row(eyes, "crashed").get_by_text("the <b>sensor</b> is broken").wait_for()
+    page.evaluate(READ_CURVES)
+    read_row(eyes, "crashed").locator("input").click()
+    page.wait_for_selector("body[data-compared='1']")
+    assert page.evaluate("window.ends") == [2**-3]
+    assert "largest |level|" in page.inner_text("#keys")
+    assert eyes.complaints == []

@@ -67,7 +67,7 @@ def test_a_relative_tolerance_is_shown_in_the_unit_of_the_values(tmp_path, eyes)
         "gossip-pairwise-6",
         overrides={"environment.values": {f"a0{k}": 1e9 * k for k in range(6)}},
     )
-    assert "tolerance 5e+3" in eyes.page.inner_text("#above-keys")
+    assert "tolerance 5,000" in eyes.page.inner_text("#above-keys")
 
 
 # JavaScript that scrolls a box in small steps. It gives the texts that were ever whole, those that were
@@ -79,7 +79,7 @@ SCROLL_TABLE = """async (box) => {
         await new Promise((go) => requestAnimationFrame(() => requestAnimationFrame(go)));
         const area = box.getBoundingClientRect();
         const corner = box.querySelector("th").getBoundingClientRect();
-        const hint = parseFloat(getComputedStyle(box, "::after").height) || 0;
+        const hint = box.querySelector(".more")?.offsetHeight ?? 0;
         const [top, bottom] = [corner.bottom, area.top + box.clientHeight - hint];
         first.clear();
         for (const cell of box.querySelectorAll("td:not(.clipped)")) {

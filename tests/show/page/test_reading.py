@@ -121,7 +121,7 @@ def test_a_table_on_a_phone_keeps_its_names_says_that_it_has_more_and_cuts_no_nu
     open_saved(eyes, "run")
     for selector in (".outcome", ".table .rows"):
         box = page.locator(selector)
-        page.wait_for_selector(f"{selector}[data-more*='→']")
+        page.wait_for_selector(f"{selector} .more :text('→')")
         row = box.locator("tbody tr >> nth=0").locator("td").all_text_contents()
         seen = set()
         for left in range(0, box.evaluate("(box) => box.scrollWidth"), 25):
@@ -132,14 +132,55 @@ def test_a_table_on_a_phone_keeps_its_names_says_that_it_has_more_and_cuts_no_nu
             assert all(are_whole), texts
             seen.update(texts)
         assert seen == set(row)
-        assert box.get_attribute("data-more").startswith("←")
+        assert box.locator(".more").inner_text().startswith("←")
     assert page.evaluate("document.documentElement.scrollWidth") == 390
 
 
 def test_a_table_counts_the_rows_below_its_edge(eyes):
     vicinal.run(nx.path_graph(30), flood, lockstep=True, out="run")
     open_saved(eyes, "run")
-    box = eyes.page.wait_for_selector(".outcome[data-more*='↓']")
-    assert 18 <= int(box.get_attribute("data-more").split()[1]) <= 24
+    box = eyes.page.locator(".outcome")
+    assert 18 <= int(box.get_by_role("button", name="↓").inner_text().split()[1]) <= 24
     box.evaluate("(box) => box.scrollTo(0, box.scrollHeight)")
-    eyes.until("/^↑ \\d+ more rows$/.test(document.querySelector('.outcome').dataset.more)")
+    eyes.until("/^↑ \\d+ more rows$/.test(document.querySelector('.outcome .more').textContent)")
+
+
+@pytest.mark.parametrize(("selector", "forth", "back"), [(".table .rows", "→", "←"), (".outcome", "↓", "↑")])
+def test_the_buttons_of_a_table_lead_to_every_cell_and_back(selector, forth, back, eyes):
+    page = eyes.page
+    page.set_viewport_size({"width": 390, "height": 800})
+    vicinal.run("binary-tree-31", lockstep=True, plot=False, out="run")
+    open_saved(eyes, "run")
+    box = page.locator(selector)
+    # The cells of the first row or column, and whether each is wholly in sight.
+    cells = box.locator("tbody tr:first-child td" if forth == "→" else "tbody td:first-child")
+    are_in_sight = """(cells) => cells.map((cell) => {
+        cell.closest(".rows, .outcome").scrollIntoView();
+        const { x, y, width, height } = cell.getBoundingClientRect();
+        const top = document.elementFromPoint(x + width / 2, y + height / 2);
+        return cell.contains(top) && !cell.classList.contains("clipped");
+    })"""
+    for arrow in (forth, back):
+        button, seen = box.get_by_role("button", name=arrow), set()
+        for _ in range(cells.count()):
+            page.evaluate("new Promise((go) => requestAnimationFrame(() => requestAnimationFrame(go)))")
+            seen.update(k for k, is_in_sight in enumerate(cells.evaluate_all(are_in_sight)) if is_in_sight)
+            if not button.count():
+                break
+            assert len(seen) < cells.count()
+            button.click()
+        assert len(seen) == cells.count()
+        assert not button.count()
+
+
+def test_on_a_phone_a_long_name_takes_the_room_that_is_free(eyes):
+    eyes.page.set_viewport_size({"width": 390, "height": 800})
+    names = ["Wohnung im Erdgeschoss links", "b"]
+    vicinal.run([tuple(names)], flood, lockstep=True, out="run")
+    open_saved(eyes, "run")
+    lines = """(cells) => cells.map((cell) => {
+        const range = new Range();
+        range.selectNodeContents(cell);
+        return range.getClientRects().length;
+    })"""
+    assert eyes.page.eval_on_selector_all(".outcome td:first-child", lines) == [1, 1]

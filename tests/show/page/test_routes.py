@@ -32,7 +32,7 @@ def test_choosing_a_flow_shows_its_whole_route(eyes, tmp_path):
     eyes.until("document.querySelector('#links .way').getAttribute('d')")
     assert "Köln → Kassel → <b>東京</b> → Berlin" in page.inner_text("#details")
     places = {
-        spot.text_content(): spot.get_attribute("transform").removeprefix("translate(").removesuffix(")")
+        spot.locator("text").text_content(): spot.get_attribute("transform")[len("translate(") : -1]
         for spot in page.locator("#links .place").all()
     }
     assert page.get_attribute("#links .way", "d") == "M" + "L".join(map(places.get, result.routes["backup"]))
@@ -59,7 +59,7 @@ def test_no_name_hides_a_price_on_the_narrow_map_beside_the_details(eyes, tmp_pa
             a[low] < b[high] and b[low] < a[high] for low, high in [("left", "right"), ("top", "bottom")]
         )
 
-    names, prices = measure("#links .place text"), measure("#links .link text")
+    names, prices = measure("#links .place text:not(:empty)"), measure("#links .link text")
     assert (len(names), len(prices)) == (11, 13)
     assert [(name, price) for name in names for price in prices if overlap(name, price)] == []
 
@@ -109,7 +109,7 @@ def test_each_direction_has_its_own_line_arrow_and_price(width, eyes, tmp_path):
     assert page.locator("#links tbody th").all_inner_texts() == [f"B → {WEST}", f"{WEST} → B"]
     back, forth = page.eval_on_selector_all("#links .link", READ_LINKS)
     # Two equal flows share each link, so the price is the slope 10 / (1 + x) at half its capacity.
-    assert [(x["price"], x["isChosen"]) for x in (forth, back)] == [("1.67", True), ("3.33", False)]
+    assert [(x["price"], x["isChosen"]) for x in (forth, back)] == [("1.667", True), ("3.333", False)]
     for link, other in ((forth, back), (back, forth)):
         assert math.dist(link["start"], link["tip"]) > math.dist(link["start"], link["base"])
         assert math.dist(link["at"], link["base"]) < math.dist(link["at"], other["base"])
@@ -140,7 +140,7 @@ def test_a_finished_mechanism_opens_at_its_end_and_plays_from_its_start(eyes, tm
     open_saved(eyes, run_both_ways(trace=True), tmp_path / "run.html")
     assert page.inner_text(".clock") == "result"
     cells = page.locator("#links tbody td").all_inner_texts()
-    assert cells == ["100.0 %", "3.333", "4.000", "100.0 %", "1.667", "10.00"]
+    assert cells == ["100 %", "3.333", "4", "100 %", "1.667", "10"]
     assert "running" not in page.inner_text(".table tbody")
     assert (
         page.evaluate("document.querySelector('.play').click(), document.querySelector('.clock').textContent")

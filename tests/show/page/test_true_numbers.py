@@ -48,12 +48,12 @@ def add_up(config):
     return config.private + sum(heard.broadcasts.values())
 
 
-@pytest.mark.parametrize(("trace", "own"), [(True, "20000001"), (False, "2.000e7")])
+@pytest.mark.parametrize(("trace", "own"), [(True, "20,000,001"), (False, "2e7")])
 def test_a_large_whole_number_is_exact_or_visibly_rounded(trace, own, eyes, page, show):
     show(vicinal.run(nx.complete_graph(3), add_up, private=AMOUNTS, lockstep=True, trace=trace))
     page.keyboard.press("End")
-    eyes.until("/834567/.test(document.querySelector('.table tbody').textContent)")
-    assert read_column(page, "value") == ["83456793"] * 3
+    eyes.until("/83,456,7/.test(document.querySelector('.table tbody').textContent)")
+    assert read_column(page, "value") == ["83,456,793"] * 3
     assert read_column(page, "own")[0] == own
 
 
@@ -114,3 +114,38 @@ def test_the_timeline_of_a_virtual_run_has_virtual_time(page, show):
     assert page.locator("#events b").first.inner_text() == "0.05 s"
     texts = page.evaluate("document.querySelector('#timeline canvas').texts")
     assert texts[-1].endswith("over virtual time")
+
+
+def keep(config):
+    for _ in range(2):
+        yield vicinal.Say(1, record={"x": config.private})
+
+
+@pytest.mark.parametrize("trace", [False, True])
+@pytest.mark.parametrize(
+    "texts",
+    [
+        {1714.25: "1,714", 10000.0: "10,000", -6.765e-13: "0", 0.5: "0.5"},
+        {6.765e-13: "6.765e-13", 2e-12: "2e-12"},  # these are no noise, because all are small
+        {1e18: "1e18", 3.0: "3", 0.002: "0.002"},  # nor are these, beside one that diverges
+    ],
+)
+def test_nodes_and_tables_write_numbers_alike(texts, trace, page, show):
+    inputs = dict(enumerate(texts))
+    show(vicinal.run(nx.path_graph(inputs), keep, private=inputs, lockstep=True, trace=trace, plot=False))
+    expected = list(texts.values())
+    assert set(expected) <= set(page.evaluate("document.querySelector('#graph canvas').texts"))
+    assert read_column(page, "x") == [text.replace("1,714", "1,714.3") for text in expected]  # it has room
+    if trace:
+        assert page.locator(".states td").all_inner_texts() == expected
+
+
+@pytest.mark.parametrize("limit", [1247, 1247.125, 12345678])
+def test_the_axis_of_a_plan_has_its_exact_limit(limit, page, show):
+    car = {"device": "vehicle", "energy": 0.4 * limit, "power": limit}
+    plan = {"kind": "convex", "periods": 2, "hours": 1, "tariff": [0.1, 0.2]}
+    plan |= {"limits": {"grid": {"upper": limit}}, "agents": {"a": car, "b": car | {"energy": 0.8 * limit}}}
+    show(vicinal.run([("a", "b")], "clearing", environment=plan, lockstep=True, plot=False))
+    figure = page.locator(".periods figure").first
+    label = figure.get_by_text(f"{limit:,}", exact=True)
+    assert label.bounding_box()["x"] >= figure.bounding_box()["x"]

@@ -281,7 +281,7 @@ def test_a_live_page_shows_a_suspended_process_as_silent_until_it_is_back(tmp_pa
     eyes.open(served("--live", scenario, "--quiet", "--", "--trace", "--out", tmp_path / "run"))
     all_awake = f"{DRAWN}.filter((text) => text === 'awake').length === 3"
     eyes.until(all_awake)
-    pid = int(page.evaluate("document.querySelector('.states td:last-child').textContent"))
+    pid = int(page.evaluate("document.querySelector('.states td:last-child').title"))
     os.kill(pid, signal.SIGSTOP)
     try:
         eyes.until(f"{DRAWN}.includes('silent') && !({all_awake})")

@@ -141,10 +141,10 @@ async def _push_until_run_ends(follower: RunFollower, broadcaster: UpdateBroadca
 
 def convergence_curve(follower: RunFollower) -> dict[str, object]:
     """Return a run's convergence curve: the largest error over its agents, by round. If the optimum is
-    unknown, use the largest of the residuals that the agents recorded instead.
+    unknown, use the largest size of their residuals instead, or else of the first series that they recorded.
     """
     frames = follower.frames
-    name = next((name for name in ("error", "residual") if name in frames.values), None)
+    name = next((name for name in ("error", "residual", *frames.names) if name in frames.values), None)
     if name is None:
         return {"of": None, "rounds": [], "values": []}
     values = frames.values[name][: frames.used]

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 # Browsers refuse to load ES modules from file:// URLs, so each module is inlined as a function. The modules
 # are inlined in the order listed here.
 SCRIPT_MODULES = (
+    "numbers",
     "shorten",
     "data",
     "requests",
@@ -37,6 +38,8 @@ SCRIPT_MODULES = (
     "marks",
     "pointers",
     "graph",
+    "labels",
+    "map-layout",
     "network",
     "details",
     "table",

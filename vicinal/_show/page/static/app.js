@@ -2,12 +2,13 @@
 
 import { Colours } from "./colours.js";
 import { Above, Below, WorldChart } from "./curves.js";
-import { Data, followTheme, formatCount, number, setWords, titleOf, verbOf, writeMeasurement } from "./data.js";
+import { Data, followTheme, setWords, titleOf, verbOf, writeMeasurement } from "./data.js";
 import { Details } from "./details.js";
 import { showDiagram } from "./diagram.js";
 import { Graph, gradient } from "./graph.js";
 import { Network } from "./network.js";
 import { offerNextRun } from "./next-run.js";
+import { formatCount, formatLoad, formatNumber, largestSize } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
 import { Readings } from "./readings.js";
 import { addressOf, belongToRun, linkToPage, request } from "./requests.js";
@@ -259,8 +260,8 @@ class Page {
     $("title").textContent = run.title || run.scenario;
     const parts = [run.scenario, run.mechanism, formatCount(run.agents, "agent"), formatCount(run.edges, "edge")];
     if (run.synchrony !== "rounds" && !run.tick) parts.push("asynchronous");
-    if (run.shown < run.agents) parts.push(`${count(run.shown)} of them shown`);
-    else if (run.recorded < run.agents) parts.push(`${count(run.recorded)} of them recorded`);
+    if (run.shown < run.agents) parts.push(`${formatCount(run.shown)} of them shown`);
+    else if (run.recorded < run.agents) parts.push(`${formatCount(run.recorded)} of them recorded`);
     if (run.started) parts.push(new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString());
     $("facts").textContent = parts.join(" · ");
     setWords(sketch.series, sketch.verdict?.names ?? run.names);
@@ -329,9 +330,9 @@ class Page {
     this.below.mark(at);
     this.world.mark(at);
     if (data.tick) return void ($("where").textContent = `${round.toFixed(2)} s of ${data.positionOf(data.last).toFixed(2)} s`);
-    const values = round < 0 ? "" : `, with the values after round ${count(round)}`;
+    const values = round < 0 ? "" : `, with the values after round ${formatCount(round)}`;
     const result = `result after ${formatCount(this.sketch.outcome?.rounds, "round")}`;
-    $("where").textContent = this.showsResult() ? result : `round ${count(data.roundShownIn(this.frame))}${values}`;
+    $("where").textContent = this.showsResult() ? result : `round ${formatCount(data.roundShownIn(this.frame))}${values}`;
   }
 
   // The last frame of a finished run holds its result.
@@ -352,9 +353,13 @@ class Page {
     this.drawnAt = performance.now();
     const newest = this.following && this.sketch.live;
     const { away, cuts } = outagesWithin(this.data.outages, ...this.shownTimes(newest));
-    this.states = statesAt(this.data, this.sketch, this.frame, { newest, away, unrecorded: this.unrecorded, names: this.run.nodes ?? this.run.ids });
-    if (this.watch?.steps) this.states = this.watch.correctStates(this.states);
-    if (!this.watch?.steps?.list.length || this.watch.isAfterCut) {
+    const isTraced = this.watch?.showsStep ?? false;
+    const known = { newest, away: isTraced ? new Map() : away, unrecorded: this.unrecorded, names: this.run.nodes ?? this.run.ids };
+    this.states = statesAt(this.data, this.sketch, this.frame, known);
+    if (isTraced) {
+      this.states = this.watch.addConvergence(this.states);
+      this.graph.states = this.states;
+    } else {
       this.graph.show({ states: this.states, cuts, chosen: this.chosen, ...(this.graph.isLarge ? this.largeNodes() : this.smallNodes()) });
     }
     this.timeline.draw(this.frame);
@@ -381,7 +386,8 @@ class Page {
     const values = readings.map(({ value }) => value);
     const texts = readings.map(({ value, word }) => word ?? writeMeasurement(value));
     const fills = values.map((value) => this.coloursOf(name).of(writeMeasurement(value), this.frame));
-    return { sizedBy: name, values, texts, digits: data.digitsOf(name, 1), fills };
+    const sizeOf = this.readings.sizesAt(this.frame);
+    return { sizedBy: name, values, texts, digits: data.digitsOf(name, 1), beside: sizeOf(name), fills };
   }
 
   coloursOf(name) {
@@ -396,11 +402,13 @@ class Page {
   smallNodes() {
     const { data } = this;
     const sizedBy = $("size").value;
+    const values = sizedBy ? this.listValues(sizedBy) : new Float32Array(data.agents).fill(NaN);
     return {
       sizedBy,
       fills: null,
-      values: sizedBy ? this.listValues(sizedBy) : new Float32Array(data.agents).fill(NaN),
+      values,
       most: sizedBy ? data.largest(sizedBy, data.last) : 0, // the same scale in every round
+      beside: largestSize(values),
       shades: this.shades(),
     };
   }
@@ -495,13 +503,13 @@ class Page {
     const { shades, sizedBy, isLarge, fills } = this.graph;
     const parts = [];
     for (const [name, look] of Object.entries(STATES)) {
-      const number = this.states.filter((state) => state === name).length;
-      if (number === 0) continue;
+      const count = this.states.filter((state) => state === name).length;
+      if (count === 0) continue;
       const mark = document.createElement("i");
       mark.style.borderColor = `var(--${look.variable})`;
       mark.style.background = look.hollow ? "none" : `var(--${look.variable})`;
       mark.hidden = !look.hollow && (shades !== null || fills !== null); // these nodes have the colour of their value
-      parts.push(span(mark, `${look.title} ${count(number)}`));
+      parts.push(span(mark, `${look.title} ${formatCount(count)}`));
     }
     if (shades !== null) parts.push(...this.explainShades(shades));
     if (sizedBy) {
@@ -525,9 +533,9 @@ class Page {
       return mark;
     };
     const colours = new Map(own.map((colour, i) => [values[i], colour]).filter(([, colour]) => colour));
-    const parts = [...colours].sort(([a], [b]) => a - b).map(([value, colour]) => span(swatch(colour, "own"), writeMeasurement(value)));
+    const parts = [...colours].sort(([a], [b]) => a - b).map(([value, colour]) => span(swatch(colour, "own"), formatNumber(value)));
     if (values.some((value, i) => Number.isFinite(value) && !own[i])) {
-      const end = (value) => (log ? number(10 ** value, 2) : number(value, this.data.digitsOf(name, 5)));
+      const end = (value) => (log ? formatNumber(10 ** value, { digits: 2 }) : formatNumber(value, { digits: this.data.digitsOf(name, 5), beside: high - low }));
       parts.push(span(`${end(low)} or less`, swatch(gradient(diverging), "scale"), `${end(high)} or more`));
     }
     parts[0]?.prepend(`${titleOf(name)} `);
@@ -537,8 +545,8 @@ class Page {
   numbers() {
     const { data, sketch } = this;
     const outcome = sketch.outcome ?? {};
-    const shown = [this.showsResult() ? ["rounds", count(outcome.rounds)] : ["round", count(data.roundShownIn(this.frame))]];
-    if (data.tick) shown[0] = ["seconds", number(data.positionOf(this.frame), 4)];
+    const shown = [this.showsResult() ? ["rounds", formatCount(outcome.rounds)] : ["round", formatCount(data.roundShownIn(this.frame))]];
+    if (data.tick) shown[0] = ["seconds", formatNumber(data.positionOf(this.frame))];
     if (!data.used) shown.pop();
     const series = this.above.names.includes("error") ? "error" : this.above.names[0];
     if (series !== undefined) {
@@ -548,25 +556,25 @@ class Page {
       // if the results could not be compared.
       const judged = this.frame === data.last ? outcome.allocation_error ?? outcome.error : undefined;
       const off = series === "error" && judged !== undefined ? judged : data.largest(series, frame);
-      shown.push([series === "error" ? "distance" : "residual", number(off, 3)]);
+      shown.push([series === "error" ? "distance" : "residual", formatNumber(off, { digits: 3 })]);
     }
     if (sketch.live) {
-      if (!data.tick && data.used) shown.push(["rounds per second", number(this.pace(), 3)]);
+      if (!data.tick && data.used) shown.push(["rounds per second", formatNumber(this.pace(), { digits: 3 })]);
     } else {
       const sent = sketch.verdict?.sent_messages; // null if a protocol function's costs are unknown
       const differs = sent !== undefined && sent !== outcome.messages;
       const total = this.frame === data.last ? "messages" : "messages in all";
-      if (outcome.messages !== undefined) shown.push([differs ? `${total}, including empty ones` : total, count(outcome.messages)]);
-      if (differs && sent !== null) shown.push(["sent by the function", count(sent)]);
-      if (outcome.restarts) shown.push(["restarts", count(outcome.restarts)]);
+      if (outcome.messages !== undefined) shown.push([differs ? `${total}, including empty ones` : total, formatCount(outcome.messages)]);
+      if (differs && sent !== null) shown.push(["sent by the function", formatCount(sent)]);
+      if (outcome.restarts) shown.push(["restarts", formatCount(outcome.restarts)]);
       const time = outcome.mode === "virtual" ? "virtual time" : "wall time";
-      if (outcome.seconds != null && !data.tick) shown.push([time, `${number(outcome.seconds, 3)} s`]);
-      if (outcome.wall_seconds) shown.push(["wall time", `${number(outcome.wall_seconds, 3)} s`]);
+      if (outcome.seconds != null && !data.tick) shown.push([time, `${formatNumber(outcome.seconds, { digits: 3 })} s`]);
+      if (outcome.wall_seconds) shown.push(["wall time", `${formatNumber(outcome.wall_seconds, { digits: 3 })} s`]);
       const loads = Object.entries(outcome.used ?? {});
       if (loads.length) {
         const [fullest, load] = loads.reduce((most, each) => (each[1] > most[1] ? each : most));
         const link = this.run.network.links.find(({ name }) => name === fullest)?.label ?? fullest;
-        shown.push([`load of ${link}, the fullest link`, `${number(100 * load, 4)} %`]);
+        shown.push([`load of ${link}, the fullest link`, formatLoad(load)]);
       }
     }
     $("numbers").replaceChildren(
@@ -725,10 +733,6 @@ function span(...parts) {
   const made = document.createElement("span");
   made.append(...parts);
   return made;
-}
-
-function count(value) {
-  return Number(value).toLocaleString("en");
 }
 
 function options(select, names) {

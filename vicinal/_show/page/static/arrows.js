@@ -3,6 +3,7 @@
 
 import { distinctColour } from "./colours.js";
 import { colour } from "./data.js";
+import { crosses, distanceTo, isFree } from "./labels.js";
 import { isHeld } from "./steps.js";
 import { FONT_SIZE, INK, label, shape, widthOf } from "./svg.js";
 import { captionOf } from "./values.js";
@@ -201,43 +202,4 @@ function listOthers({ message }, arrows) {
  */
 function isSameBroadcast(a, b) {
   return a.from === b.from && a.leaves === b.leaves && captionOf(a) === captionOf(b);
-}
-
-/**
- * @param {Box} box
- * @param {Box[]} taken
- */
-export function isFree(box, taken) {
-  return !taken.some((other) => overlaps(box, other));
-}
-
-/**
- * Return whether an arrow passes through a box: their extents overlap, and it has corners on both sides.
- * @param {Arrow} arrow
- * @param {Box} box
- */
-function crosses({ start, end }, box) {
-  const dx = end[0] - start[0];
-  const dy = end[1] - start[1];
-  const extent = { x: start[0] + dx / 2, y: start[1] + dy / 2, width: Math.abs(dx), height: Math.abs(dy) };
-  const offset = Math.abs((box.x - start[0]) * dy - (box.y - start[1]) * dx);
-  return overlaps(extent, box) && offset <= (box.width * Math.abs(dy) + box.height * Math.abs(dx)) / 2;
-}
-
-/**
- * @param {Box} a
- * @param {Box} b
- */
-function overlaps(a, b) {
-  return Math.abs(a.x - b.x) < (a.width + b.width) / 2 + 2 && Math.abs(a.y - b.y) < (a.height + b.height) / 2 + 1;
-}
-
-/**
- * @param {Arrow} arrow
- * @param {Point} point
- */
-function distanceTo({ start, end }, [x, y]) {
-  const [dx, dy] = [end[0] - start[0], end[1] - start[1]];
-  const part = Math.max(0, Math.min(1, ((x - start[0]) * dx + (y - start[1]) * dy) / (dx * dx + dy * dy)));
-  return Math.hypot(start[0] + part * dx - x, start[1] + part * dy - y);
 }

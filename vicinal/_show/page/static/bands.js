@@ -1,11 +1,11 @@
 // The agents of the time view, as bands in the colours of their nodes, and the outages of agents and links.
 // @ts-check
 
-import { isFree } from "./arrows.js";
 import { colour } from "./data.js";
+import { isFree } from "./labels.js";
 import { clip } from "./shorten.js";
 import { PADDING, countLeading, measureLabel } from "./spacing.js";
-import { STATES, titleOfOutage } from "./states.js";
+import { STATES, compareOutages, titleOfOutage } from "./states.js";
 import { FONT_SIZE, INK, label, shape, widthOf } from "./svg.js";
 import { nameLinks } from "./values.js";
 
@@ -37,11 +37,11 @@ export function drawBand(agent, segments, scene, sheet) {
       if (bar.width + 1 >= width) parts.push(label(caption, bar.x + PADDING, y, { class: "value", fill: INK }));
     }
   }
-  // Outages may overlap, as a crash and the end of its process do, but their labels must not.
+  // Outages may overlap, as a crash and the end of its process do, but only one state shows.
   const signs = outages.flatMap((outage, k) => {
-    const later = outages.slice(k + 1).filter(({ state }) => state !== outage.state);
+    const stronger = outages.filter((other) => compareOutages(other, outage) > 0);
     const isRepeated = outages.slice(0, k).some(({ to, state }) => state === outage.state && to >= outage.to);
-    return isRepeated ? [] : listPresences(outage.from, outage.to, later).flatMap(([from, to]) => drawAbsence({ ...outage, from, to }, y, sheet));
+    return isRepeated ? [] : listPresences(outage.from, outage.to, stronger).flatMap(([from, to]) => drawAbsence({ ...outage, from, to }, y, sheet));
   });
   return shape("g", { class: "band", "font-size": Math.min(FONT_SIZE, sheet.band - 1) }, ...parts, ...signs);
 }

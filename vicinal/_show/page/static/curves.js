@@ -1,24 +1,22 @@
 // Charts against rounds: overall convergence, one selected series for all agents, and one of the world's.
 
 import uPlot from "./vendor/uPlot.js";
-import { nameOf, aboutOf, axisOf, colour, number, onResize } from "./data.js";
+import { nameOf, aboutOf, axisOf, colour, onResize } from "./data.js";
+import { formatLimit, formatNumber, largestSize } from "./numbers.js";
 
 const LINES = 64; // with more agents, draw quantile bands instead of individual lines
 const NAMED_LINES = 10; // up to this many lines are named in the key
 const NAMED_ENDINGS = 4; // and so many agents or values at which lines end beyond the chart
 const FALL_RATIO = 1000; // a positive series that ends this factor below its peak gets a log axis
+const MAX_TICK_DIGITS = 12;
 const QUANTILES = [0, 0.1, 0.25, 0.5, 0.75, 0.9, 1];
 
-// Format the ticks of a linear axis, with the digits that tell them apart, so that they fit beside the axis label.
+// Format the ticks of a linear axis, with the digits that tell them apart.
 function writeTicks(values) {
-  const size = Math.max(...values.map(Math.abs));
-  const needed = 2 + Math.floor(Math.log10(size)) - Math.floor(Math.log10(values[1] - values[0]));
-  const maximumSignificantDigits = Math.min(12, Math.max(4, needed || 0));
-  const write = (value, notation) => value.toLocaleString("en", { maximumSignificantDigits, notation }).toLowerCase();
-  return values.map((value) => {
-    const [plain, scientific] = [write(value, "standard"), write(value, "scientific")];
-    return plain.length <= Math.max(8, scientific.length) ? plain : scientific;
-  });
+  const beside = largestSize(values);
+  const needed = 2 + Math.floor(Math.log10(beside)) - Math.floor(Math.log10(values[1] - values[0]));
+  const digits = Math.min(MAX_TICK_DIGITS, Math.max(4, needed || 0));
+  return values.map((value) => formatNumber(value, { digits, beside }));
 }
 
 // Return at most about `count` powers of ten from `low` to `high`, evenly spaced.
@@ -38,7 +36,7 @@ const POWER_TICKS = { filter: (_, splits) => splits, splits: (plot, _, low, high
 export const axes = (log, label, unit) => [
   {
     filter: (_, splits) => splits.map((round) => (unit?.startsWith("seconds") || Number.isInteger(round) ? round : null)),
-    ...(unit && { values: (_, splits) => splits.map((round) => (round === null ? "" : round === -1 ? "start" : round.toLocaleString())) }),
+    ...(unit && { values: (_, splits) => splits.map((round) => (round === null ? "" : round === -1 ? "start" : formatNumber(round, { digits: MAX_TICK_DIGITS }))) }),
     label: unit, labelSize: 15, labelFont: "11px system-ui", labelGap: 0,
     stroke: () => colour("dim"), grid: { stroke: () => colour("grid"), width: 1 }, ticks: { show: false }, size: 24, font: "11px system-ui",
   },
@@ -182,7 +180,7 @@ export class Above extends Chart {
     );
     this.keys.replaceChildren(
       ...this.names.map((name) => key(looks[name][0], name === "error" ? "largest distance" : "largest residual")),
-      ...(this.names.includes("error") && this.run.tolerance ? [key("aim", `tolerance ${number(this.run.tolerance, 1)}`, "dash")] : []),
+      ...(this.names.includes("error") && this.run.tolerance ? [key("aim", `tolerance ${formatLimit(this.run.tolerance)}`, "dash")] : []),
     );
     this.columns = null;
   }

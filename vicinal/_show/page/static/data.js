@@ -1,9 +1,8 @@
 // The run's measurements as received from the server, divided into frames. A frame covers one or more
 // consecutive rounds and has one value per agent and series.
 
+import { FLOAT32_DIGITS, formatNumber } from "./numbers.js";
 import { countDigits } from "./shorten.js";
-
-const FLOAT32_DIGITS = 7;
 
 const decode = (text) => new Float32Array(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)).buffer);
 
@@ -306,21 +305,9 @@ export function verbOf(name, way) {
   return way === 0 ? "" : aboutOf(name).money ? (way < 0 ? "pays" : "receives") : way < 0 ? "gives" : "gets";
 }
 
-export function number(value, digits = 4) {
-  if (value === null || value === undefined || Number.isNaN(value)) return "–";
-  if (Math.abs(value) === Infinity) return value > 0 ? "∞" : "-∞";
-  if (value === 0) return "0";
-  const size = Math.abs(value);
-  if (size < 1e-3 || size >= 1e6) return value.toExponential(Math.max(1, digits - 2)).replace("e+", "e");
-  return value.toPrecision(digits).replace(/^(-?\d+)\.$/, "$1");
-}
-
-// Write a measurement with the digits that it has, or "" if there is none.
+// Return a measurement as a text like those of a trace, with the digits that it has, or "" if there is none.
 export function writeMeasurement(value) {
-  if (Number.isNaN(value)) return "";
-  const rounded = Number(value.toPrecision(FLOAT32_DIGITS));
-  const isPlain = value === 0 || (Math.abs(value) >= 1e-3 && Math.abs(value) < 10 ** FLOAT32_DIGITS);
-  return isPlain ? String(rounded) : rounded.toExponential().replace("e+", "e");
+  return Number.isNaN(value) ? "" : formatNumber(value, { digits: FLOAT32_DIGITS, isGrouped: false });
 }
 
 // Call `redraw` whenever a box changes its size. An observer alone would come too late for a printer.
@@ -356,10 +343,4 @@ export function followTheme(menu, repaint) {
   addEventListener("beforeprint", () => setPaper(true));
   addEventListener("afterprint", () => setPaper(false));
   matchMedia("print").addEventListener("change", ({ matches }) => setPaper(matches));
-}
-
-// Return a count with its noun, such as "1 round" or "1,000 rounds".
-/** @param {number} count @param {string} noun */
-export function formatCount(count, noun) {
-  return `${Number(count).toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -1,6 +1,8 @@
 // The details panel: the neighbours and measurements of the selected agent, edge or link in the current round.
 
-import { formatCount, nameOf, number, titleOf, verbOf, wayOf } from "./data.js";
+import { nameOf, titleOf, verbOf, wayOf } from "./data.js";
+import { formatCount, formatLoad, formatNumber } from "./numbers.js";
+import { fillBox } from "./overflow.js";
 import { writeReading } from "./readings.js";
 import { STATES } from "./states.js";
 import { element } from "./verdict.js";
@@ -34,7 +36,7 @@ export class Details {
     const parts = chosen.agent !== undefined ? this.agent(chosen.agent, network)
       : chosen.edge !== undefined ? this.edge(...chosen.edge) : this.link(chosen.link, network);
     this.box.querySelector("h2").textContent = parts.title;
-    this.box.querySelector("div.said").replaceChildren(...parts.said);
+    fillBox(this.box.querySelector("div.said"), ...parts.said);
   }
 
   // A phrase naming the rounds of the current frame.
@@ -120,7 +122,8 @@ export class Details {
   table(agents, of = null) {
     const names = this.data.names.filter((name) => name !== "error").slice(0, 5);
     const readings = names.map((name) => this.readings.at(name, this.frame));
-    const digits = names.map((name) => this.data.digitsOf(name, 4));
+    const sizeOf = this.readings.sizesAt(this.frame);
+    const styles = names.map((name) => ({ digits: this.data.digitsOf(name, 4), beside: sizeOf(name) }));
     const table = element("table");
     const head = table.createTHead().insertRow();
     head.append(element("th"), ...names.map((name) => element("th", titleOf(name))));
@@ -136,7 +139,8 @@ export class Details {
       if (of !== null && i !== of) first.append(" ", this.between(of, i));
       row.append(first, ...names.map((name, k) => element("td", writeReading(readings[k][i], (value) => {
         const verb = verbOf(name, wayOf(name, value, this.givers.has(i)));
-        return verb ? `${verb} ${number(Math.abs(value), digits[k])}` : number(value, digits[k]);
+        const style = { ...styles[k], isExact: readings[k][i].isExact };
+        return verb ? `${verb} ${formatNumber(Math.abs(value), style)}` : formatNumber(value, style);
       }))));
     }
     return table;
@@ -157,14 +161,13 @@ export class Details {
     table.createTHead().insertRow().append(...["", "load", "price"].map((text) => element("th", text)));
     const body = table.createTBody();
     for (const name of names) {
-      const load = network.value("loads", name);
-      const price = network.value("prices", name) ?? network.prices?.get(name);
+      const { load, price } = network.readings.get(name);
       const button = element("button", network.links.find((link) => link.name === name).label);
       button.type = "button";
       button.addEventListener("click", () => this.choose({ link: name }));
       const first = element("th");
       first.append(button);
-      body.insertRow().append(first, element("td", load === undefined ? "–" : `${(100 * load).toFixed(1)} %`), element("td", number(price)));
+      body.insertRow().append(first, element("td", formatLoad(load)), element("td", price || "–"));
     }
     return table;
   }

@@ -1,7 +1,8 @@
 // Canvas drawing of the communication graph, with the messages of a trace on its edges.
 
-import { nameOf, colour, number, onResize, titleOf, verbOf, wayOf } from "./data.js";
+import { nameOf, colour, onResize, titleOf, verbOf, wayOf } from "./data.js";
 import { drawAbsentEdges, drawCuts, drawMessageArrows, drawName, drawSign, drawValue, drawWeightsAndCaptions, placeNames, shortenValues } from "./marks.js";
+import { formatNumber } from "./numbers.js";
 import { drawPointers } from "./pointers.js";
 import { STATES } from "./states.js";
 
@@ -36,6 +37,7 @@ export class Graph {
     this.showsNames = false; // whether the texts are the agents' own names
     this.texts = new Array(this.count).fill(""); // the value that each node shows
     this.digits = 1; // that tell those values apart
+    this.beside = 0; // the largest size of their quantity
     this.fills = null; // their colours
     this.isLarge = this.count <= LARGE;
     this.chosen = null; // {agent} or {edge: [i, j]}
@@ -132,7 +134,7 @@ export class Graph {
     return Math.hypot(x1 + part * (x2 - x1) - x, y1 + part * (y2 - y1) - y);
   }
 
-  // Set any of states, values, most, shades, texts, digits, fills, messages, cuts, absent, pointers and chosen.
+  // Set any of states, values, most, shades, texts, digits, beside, fills, messages, cuts, absent, pointers and chosen.
   show(parts) {
     Object.assign(this, parts);
     this.draw();
@@ -351,7 +353,8 @@ export class Graph {
     const name = this.run.ids[i];
     const about = [nameOf(this.run, i), this.run.labels[name] ?? this.run.roles[name], STATES[this.states[i]].title].filter(Boolean);
     const verb = verbOf(this.sizedBy ?? "", this.way(i));
-    const size = verb ? `${verb} ${number(Math.abs(this.values[i]))}` : number(this.values[i], Math.max(4, this.digits));
+    const style = { digits: Math.max(4, this.digits), beside: this.beside };
+    const size = verb ? `${verb} ${formatNumber(Math.abs(this.values[i]), style)}` : formatNumber(this.values[i], style);
     const value = this.sizedBy ? `${titleOf(this.sizedBy)}: ${size}` : this.texts[i];
     this.tip.textContent = value && !STATES[this.states[i]].sign ? `${about.join("  ")}\n${value}` : about.join("  ");
     this.tip.style.left = `${Math.max(0, Math.min(x + 14, this.width - 150))}px`;

@@ -2,7 +2,7 @@
 
 import { colour, nameOf, onResize } from "./data.js";
 import { shortenApart } from "./shorten.js";
-import { STATES } from "./states.js";
+import { STATES, compareOutages } from "./states.js";
 
 const LANE = 11; // pixels, which a name needs
 const MAX_NAME = 14; // characters
@@ -40,7 +40,7 @@ export class Lanes {
         const end = history[k + 1]?.step ?? Infinity;
         if (x(end) > x(step) && state.has(this.name)) paint(step, end, top, height, this.colours.of(state.get(this.name), step));
       });
-      for (const { from, to, state } of steps.outages.filter(({ agent }) => agent === i)) {
+      for (const { from, to, state } of steps.outages.filter(({ agent }) => agent === i).sort(compareOutages)) {
         paint(from, to, top, height, colour("card"));
         paint(from, to, top + height / 2 - 1, 2, colour(STATES[state].variable));
       }

@@ -1,7 +1,8 @@
 // A member's ledger: the current decision, totals, charts and a table. The page polls for changes.
 
-import { followTheme, formatCount } from "./data.js";
+import { followTheme } from "./data.js";
 import { LedgerCharts, listOutcomes, priceOfKilowattHour } from "./ledger-charts.js";
+import { formatCount, formatNumber } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
 import { request } from "./requests.js";
 import { element } from "./verdict.js";
@@ -10,9 +11,8 @@ const $ = (id) => document.getElementById(id);
 const POLL = 1000; // milliseconds
 const HOUR = 3600; // seconds
 const LOOKS = { confirmed: ["✓", "kept"], unconfirmed: ["?", "cut"], fallback: ["!", "cut"] };
-const AMOUNT = new Intl.NumberFormat("en", { maximumSignificantDigits: 6, signDisplay: "negative" });
 
-const amount = (value) => (value === null || value === undefined ? "" : value && Math.abs(value) < 1e-4 ? value.toExponential(2) : AMOUNT.format(value));
+const amount = (value) => (value === null || value === undefined ? "" : formatNumber(value, { digits: 6, isExact: true }));
 const offsetAt = (time) => new Date(time * 1000).getTimezoneOffset();
 // Swedish dates have the ISO order. When the clocks go back, an hour comes twice, so it gets its offset.
 const LOCAL_TIME = { year: "numeric", month: "numeric", day: "numeric", hour: "numeric", minute: "numeric", second: "numeric" };
@@ -77,7 +77,7 @@ class LedgerPage {
     ];
     $("numbers").replaceChildren(...totals.map(([name, value]) => {
       const made = element("div");
-      made.append(element("b", Number.isInteger(value) ? value.toLocaleString("en") : amount(value)), element("span", name));
+      made.append(element("b", amount(value)), element("span", name));
       return made;
     }));
     this.drawSummary();
@@ -129,7 +129,7 @@ class LedgerPage {
     $("comparison").hidden = !comparison;
     if (!comparison) return;
     const { error, since, bills = [], conflicts = [], conflict_count: count } = comparison;
-    const verdict = count ? `disagree (conflicts: ${count.toLocaleString("en")})` : "agree";
+    const verdict = count ? `disagree (conflicts: ${formatCount(count)})` : "agree";
     const title = error ? "The ledgers cannot be compared" : `The ${folders.length} ledgers ${verdict}${since ? ` from ${moment(since)} on` : ""}`;
     const lines = [error, bills.join(" · "), ...conflicts, count > conflicts.length && "vicinal ledger --json lists all conflicts"];
     $("comparison").className = `card verdict ${error || count ? "cut" : "kept"}`;

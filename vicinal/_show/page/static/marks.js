@@ -45,10 +45,10 @@ export function drawSign(pen, sign, [x, y], arm, ink) {
 const inkWithin = (graph, i) => (STATES[graph.states[i]].hollow || graph.fills === null ? graph.palette.text : INK);
 
 // Return the texts of large nodes, as short as they must be to fit. A number only loses digits that it can spare.
-export function shortenValues({ texts, digits, largest }) {
-  const rounded = texts.map((text) => shortText(text, Math.max(digits, largest < 14 ? 2 : largest < 22 ? 3 : 4)));
+export function shortenValues({ texts, digits, beside, largest }) {
+  const rounded = texts.map((text) => shortText(text, Math.max(digits, largest < 14 ? 2 : largest < 22 ? 3 : 4), beside));
   const shorten = shortenApart(rounded, Math.floor((1.7 * largest) / NARROW_CHARACTER));
-  return rounded.map((text) => (Number.isFinite(Number(text)) ? text : shorten(text)));
+  return rounded.map((text, i) => (Number.isFinite(Number(texts[i])) ? text : shorten(text)));
 }
 
 // Write an agent's value into its node, or the outage that hides it.

@@ -1,19 +1,23 @@
 // The shared links view: a map and a table with the load and price of each link, and the route of the chosen flow.
 
-import { number, onResize } from "./data.js";
+import { onResize } from "./data.js";
+import { MAX_LINE_WIDTH, MapLayout, NODE_RADIUS } from "./map-layout.js";
+import { formatCount, formatLimit, formatLoad, formatNumber, largestSize } from "./numbers.js";
 import { shortenApart } from "./shorten.js";
 import { hasBrokenOff } from "./states.js";
 import { shape } from "./svg.js";
 import { element } from "./verdict.js";
 
 const FULL = 0.995; // a link counts as full at this fraction of its capacity
-const NAMED = 40; // hide the map's labels above this many nodes
-const [PRICE_WIDTH, TEXT_HEIGHT] = [36, 12]; // of the labels, in pixels
-const NAME_OFFSET = 14; // from a node to the middle of its name, in pixels
+// A larger map labels only the chosen link or route.
+const MAX_NAMED = 40; // nodes
+const MAX_PRICED = 120; // links
 const WIDE_CHARACTER = 11; // pixels
-const LANE_OFFSET = 8; // from the middle of a directed edge to each of its links, in pixels
-const ARROW = "M7,0L-6,-7v14z"; // it points to the right
-const ARROW_PLACE = 0.72; // as a part of its link's length, beyond the price
+const HEIGHTS = [200, 280, 360, 440, 520, 600]; // pixels
+const NARROW = 450; // pixels; such a map may be turned, so that its long side runs downwards
+const MIN_LINE = 45; // pixels that a line needs for its arrow and its price
+const TYPICAL_PRICE = "0.000"; // the height must not change with the prices of each round
+const ARROW = "M7,0L-5,-5v10z"; // it points to the right
 
 export class Network {
   constructor(box, run, choose) {
@@ -21,8 +25,9 @@ export class Network {
     this.map = box.querySelector("svg");
     this.list = box.querySelector("tbody");
     this.links = run.network.links;
-    this.laneOffset = run.network.directed ? LANE_OFFSET : 0;
+    this.readings = new Map(); // link -> its `load`, and the text of its `price`, in the current round
     this.map.toggleAttribute("hidden", run.network.names.length === 0);
+    box.style.setProperty("--links", this.links.length);
     this.build();
     onResize(this.map, () => this.place());
   }
@@ -30,17 +35,13 @@ export class Network {
   build() {
     const { names, directed } = this.run.network;
     this.lines = this.links.map((link) => {
-      const line = shape("g", { class: "link" });
+      const line = shape("g", { class: "link" }, shape("title", {}, link.label));
       const arrows = directed && link.ends !== null ? [shape("path", { class: "arrow", d: ARROW })] : [];
       line.append(shape("line", { class: "wide" }), shape("line", { class: "load" }), ...arrows, shape("text", {}));
       line.addEventListener("click", () => this.choose(link.name));
       return line;
     });
-    this.spots = names.map(() => {
-      const spot = shape("g", { class: "place" });
-      spot.append(shape("circle", { r: 5 }), shape("text", {}));
-      return spot;
-    });
+    this.spots = names.map((name) => shape("g", { class: "place" }, shape("circle", { r: NODE_RADIUS }, shape("title", {}, name)), shape("text", {})));
     // A route also passes edges that are no links, because their one user can never fill them.
     this.routes = shape("path", { class: "routes" });
     this.way = shape("path", { class: "way" });
@@ -54,7 +55,7 @@ export class Network {
       load.append(element("progress"), element("span"));
       const first = element("th");
       first.append(name);
-      row.append(first, load, element("td"), element("td", link.capacity === null ? "" : number(link.capacity)));
+      row.append(first, load, element("td"), element("td", link.capacity === null ? "" : formatLimit(link.capacity)));
       return row;
     });
     this.list.replaceChildren(...this.rows);
@@ -62,87 +63,79 @@ export class Network {
 
   // Position the nodes and links on the map.
   place() {
-    const { width, height } = this.map.getBoundingClientRect();
-    if (!width || !this.spots.length) return;
-    // Scale the axes separately to fill the area and leave room for labels.
-    const scaled = (k, size, margin) => {
-      const all = this.run.network.places.map((spot) => spot[k]);
-      const [low, span] = [Math.min(...all), Math.max(...all) - Math.min(...all)];
-      return all.map((value) => (span > 0 ? margin + ((value - low) / span) * (size - 2 * margin) : size / 2));
-    };
-    const ys = scaled(1, height, 26 + this.laneOffset);
-    const at = scaled(0, width, 52).map((x, k) => [x, ys[k]]);
-    this.spots.forEach((spot, k) => spot.setAttribute("transform", `translate(${at[k].join()})`));
-    this.at = at;
-    set(this.routes, { d: Object.values(this.run.network.routes).map((route) => this.trace(route)).join("") });
-    this.size = { width, height };
+    const { width } = this.map.getBoundingClientRect();
+    if (!width || !this.spots.length || width === this.layout?.area.width) return;
     this.shorten = shortenApart(this.run.network.names, Math.floor(width / WIDE_CHARACTER));
-    this.priceBoxes = this.links.flatMap(({ ends }, k) => (ends === null ? [] : [this.placeLink(this.lines[k], ends)]));
-    this.showWay();
-  }
-
-  // Return the line from one node to another, and the unit vector to its `right`. On a directed backbone, each
-  // direction keeps to its right, as on a road.
-  findLine(from, to) {
-    const [[x1, y1], [x2, y2]] = [this.at[from], this.at[to]];
-    const angle = Math.atan2(y2 - y1, x2 - x1);
-    const right = { x: -Math.sin(angle), y: Math.cos(angle) };
-    const shift = (x, y) => [x + this.laneOffset * right.x, y + this.laneOffset * right.y];
-    return { start: shift(x1, y1), end: shift(x2, y2), angle, right };
-  }
-
-  // Position a link's line, its price and any arrow. Return the box of the price.
-  placeLink(group, ends) {
-    const { start: [x1, y1], end: [x2, y2], angle, right } = this.findLine(...ends);
-    for (const line of group.querySelectorAll("line")) set(line, { x1, y1, x2, y2 });
-    const price = { x: (x1 + x2) / 2, y: (y1 + y2) / 2, width: PRICE_WIDTH };
-    if (this.run.network.directed) {
-      const place = [x1 + ARROW_PLACE * (x2 - x1), y1 + ARROW_PLACE * (y2 - y1)];
-      set(group.querySelector(".arrow"), { transform: `translate(${place.join()}) rotate(${(180 * angle) / Math.PI})` });
-      // The price stands on the side that faces away from the opposite link.
-      price.x += right.x * (LANE_OFFSET + PRICE_WIDTH / 2);
-      price.y += right.y * (LANE_OFFSET + TEXT_HEIGHT / 2);
+    // The details narrow the map. It then keeps its shape, or the row that was clicked would move away.
+    const pageWidth = document.body.clientWidth;
+    if (pageWidth !== this.pageWidth) this.area = this.chooseArea(width);
+    this.pageWidth = pageWidth;
+    this.layout = new MapLayout(this.run.network, { ...this.area, width });
+    this.map.style.height = `${this.area.height}px`;
+    this.spots.forEach((spot, k) => spot.setAttribute("transform", `translate(${this.layout.nodes[k].join()})`));
+    set(this.routes, { d: Object.values(this.run.network.routes).map((route) => this.trace(route)).join("") });
+    for (const [k, line] of this.layout.lines) {
+      const { start: [x1, y1], end: [x2, y2], angle } = line;
+      for (const part of this.lines[k].querySelectorAll("line")) set(part, { x1, y1, x2, y2 });
+      const transform = `translate(${this.layout.findArrow(line).join()}) rotate(${(180 * angle) / Math.PI})`;
+      this.lines[k].querySelector(".arrow")?.setAttribute("transform", transform);
     }
-    set(group.lastChild, { x: price.x, y: price.y + 4 });
-    return price;
+    if (this.sketch) this.showLabels();
+  }
+
+  // Return the lowest area in which every line and label has room, or else the one that lacks the fewest.
+  chooseArea(width) {
+    const names = this.listNames([]);
+    const turns = width < NARROW ? [false, true] : [false];
+    const areas = HEIGHTS.flatMap((height) => turns.map((isTurned) => ({ width, height, isTurned })));
+    let best = { shortage: Infinity };
+    for (const area of areas) {
+      const layout = new MapLayout(this.run.network, area);
+      const priced = this.links.length <= MAX_PRICED ? [...layout.lines.keys()] : [];
+      const placed = layout.placeLabels(names, new Map(priced.map((k) => [k, TYPICAL_PRICE])), -1);
+      const lacking = names.size - placed.names.size + priced.length - placed.prices.size;
+      const shortage = lacking + Math.max(0, 1 - layout.shortestLine / MIN_LINE);
+      if (shortage < best.shortage) best = { area, shortage };
+      if (shortage === 0) break;
+    }
+    return best.area;
   }
 
   // Return the path data of a route through these nodes.
   trace(nodes) {
-    const lines = nodes.slice(1).map((node, k) => this.findLine(nodes[k], node));
+    const lines = nodes.slice(1).map((node, k) => this.layout.findLine(nodes[k], node));
     const points = new Set(lines.flatMap(({ start, end }) => [start.join(), end.join()])); // undirected lines share their ends
     return points.size ? `M${[...points].join("L")}` : "";
   }
 
-  // Mark the route of the chosen agent, and name its nodes even on a crowded map.
-  showWay() {
-    if (!this.at) return;
-    const { names, routes } = this.run.network;
-    const way = routes[this.agent] ?? [];
-    set(this.way, { d: this.trace(way) });
-    this.spots.forEach(({ lastChild: name }, k) => {
-      name.textContent = names.length <= NAMED || way.includes(k) ? this.shorten(names[k]) : "";
-    });
-    this.placeNames();
+  // Return the names that the map should show, by node. The `wanted` nodes come first, even on a large map.
+  listNames(wanted) {
+    const { names } = this.run.network;
+    const nodes = [...wanted, ...(names.length <= MAX_NAMED ? names.keys() : [])];
+    return new Map(nodes.map((k) => [k, this.shorten(names[k])]));
   }
 
-  // A name takes the first place at which it hides no other text: above its node, below it, shifted to a side, or
-  // a line further away. It always lies within the map.
-  placeNames() {
-    const taken = [...this.priceBoxes];
-    const isFree = (box) => box.y >= TEXT_HEIGHT / 2 && box.y <= this.size.height - TEXT_HEIGHT / 2 && !taken.some((other) => overlap(box, other));
-    const distances = [0, TEXT_HEIGHT].map((more) => NAME_OFFSET + this.laneOffset + more);
-    const widths = this.spots.map(({ lastChild: name }) => name.getComputedTextLength());
-    widths.forEach((width, k) => {
-      if (width === 0) return;
-      const [x, y] = this.at[k];
-      const half = width / 2;
-      const middles = [x, x + half, x - half].map((middle) => Math.max(half, Math.min(middle, this.size.width - half)));
-      const places = distances.flatMap((distance) => middles.flatMap((middle) => [y - distance, y + distance].map((top) => ({ x: middle, y: top, width }))));
-      const place = places.find(isFree) ?? places[0];
-      taken.push(place);
-      set(this.spots[k].lastChild, { x: place.x - x, y: place.y - y + 4 });
-    });
+  // Return the prices that the map should show, by link. Those of the selection come first, even on a large map.
+  listPrices() {
+    const all = [...this.layout.lines.keys()];
+    const wanted = all.filter((k) => this.links[k].name === this.chosen || this.route.has(this.links[k].name));
+    const links = [...wanted, ...(this.links.length <= MAX_PRICED ? all : [])];
+    return new Map(links.map((k) => [k, this.readings.get(this.links[k].name).price]).filter(([, price]) => price));
+  }
+
+  // Mark the route of the chosen agent, write the labels that find a place, and say what the map shows.
+  showLabels() {
+    if (this.layout) {
+      const way = this.run.network.routes[this.agent] ?? [];
+      const chosen = this.links.findIndex(({ name }) => name === this.chosen);
+      const names = this.listNames(this.links[chosen]?.ends ?? way);
+      const prices = this.listPrices();
+      this.placed = this.layout.placeLabels(names, prices, chosen);
+      set(this.way, { d: this.trace(way) });
+      this.spots.forEach((spot, k) => write(spot.lastChild, names.get(k), this.placed.names.get(k), this.layout.nodes[k]));
+      this.lines.forEach((line, k) => write(line.lastChild, prices.get(k), this.placed.prices.get(k), [0, 0]));
+    }
+    this.box.querySelector(".quiet").textContent = this.caption;
   }
 
   // Return the names of the nodes that an agent's flow passes, or none if it has no route.
@@ -151,50 +144,63 @@ export class Network {
     return (routes[agent] ?? []).map((node) => names[node]);
   }
 
-  // Return a link's load or price in the current round, or undefined if unknown.
-  value(key, name) {
+  // Return each link's load or price in the current round, or undefined if unknown.
+  listValues(key) {
     const series = this.series.find((each) => each.key === key);
-    const column = series?.names.indexOf(name) ?? -1;
-    if (column < 0) return undefined;
+    if (series === undefined) return [];
     const after = series.rounds.findIndex((round) => round > this.round);
-    return series.values[after < 0 ? series.rounds.length - 1 : after - 1]?.[column] ?? undefined;
+    const row = series.values[after < 0 ? series.rounds.length - 1 : after - 1];
+    const values = new Map(series.names.map((name, column) => [name, row?.[column] ?? undefined]));
+    return this.links.map(({ name }) => values.get(name));
   }
 
   get caption() {
-    const hasLoads = this.series.some(({ key }) => key === "loads");
     if (this.sketch.live) return "Loads and prices are shown when the run has ended.";
     if (hasBrokenOff(this.sketch)) return "The run has no result, so the links' loads are not known. The curves show what the agents had reached.";
-    if (this.spots.length === 0) return ""; // there is no map
-    const prices = this.run.network.directed ? "Each direction is a link, with its price beside it." : "The number is the link's price.";
-    return `${hasLoads ? "Width: fraction of the capacity in use; orange: full. " : ""}${prices}`;
+    if (!this.layout) return ""; // there is no map
+    const { directed, names } = this.run.network;
+    const readings = Array.from(this.layout.lines.keys(), (k) => this.readings.get(this.links[k].name));
+    const priced = readings.filter(({ price }) => price).length;
+    const shown = this.placed.prices.size;
+    const sentences = [];
+    if (readings.some(({ load }) => load !== undefined)) sentences.push("Width: fraction of the capacity in use; orange: full.");
+    if (directed) sentences.push("Each direction is a link.");
+    if (shown > 0) sentences.push("The number beside a link is its price.");
+    if (shown < priced) sentences.push(`There is no room for ${priced - shown} of ${formatCount(priced, "price")}: choose a link, or see the table.`);
+    if (this.placed.names.size < names.length) sentences.push("Choose a link to see the names of its ends.");
+    return sentences.join(" ");
   }
 
   // Update the view. `prices` holds the prices of links that are agents, and `route` the links of the
   // selected `agent`.
   show({ round, sketch, chosen, agent, route, prices }) {
-    Object.assign(this, { round, sketch, chosen, agent, route, prices });
-    this.showWay();
-    this.box.querySelector(".quiet").textContent = this.caption;
+    Object.assign(this, { round, sketch, chosen, agent, route });
+    const loads = this.listValues("loads");
+    const recorded = this.listValues("prices");
+    const values = this.links.map(({ name }, k) => recorded[k] ?? prices.get(name) ?? NaN);
+    const beside = largestSize(values);
     this.links.forEach(({ name }, k) => {
-      const load = this.value("loads", name);
-      const price = this.value("prices", name) ?? prices.get(name);
+      const load = loads[k];
+      const price = Number.isNaN(values[k]) ? "" : formatNumber(values[k], { beside });
+      this.readings.set(name, { load, price });
       const [line, row] = [this.lines[k], this.rows[k]];
       const marks = [load >= FULL ? "full" : "", route.has(name) ? "route" : "", name === chosen ? "chosen" : ""].join(" ");
       line.setAttribute("class", `link ${marks}`);
       row.className = marks;
-      set(line.children[1], { "stroke-width": load === undefined ? 2 : 1 + 9 * Math.min(load, 1) });
-      line.lastChild.textContent = price === undefined ? "" : number(price, 3);
+      set(line.querySelector(".load"), { "stroke-width": load === undefined ? 2 : 1 + (MAX_LINE_WIDTH - 1) * Math.min(load, 1) });
       row.querySelector("progress").hidden = load === undefined;
       row.querySelector("progress").value = load ?? 0;
-      row.querySelector("span").textContent = load === undefined ? "–" : `${(100 * load).toFixed(1)} %`;
-      row.children[2].textContent = price === undefined ? "–" : number(price, 4);
+      row.querySelector("span").textContent = formatLoad(load);
+      row.children[2].textContent = price || "–";
     });
+    this.showLabels();
   }
 }
 
-// Return whether the boxes of two texts, each with its middle and its width, overlap.
-function overlap(a, b) {
-  return Math.abs(a.x - b.x) < (a.width + b.width) / 2 && Math.abs(a.y - b.y) < TEXT_HEIGHT;
+// Write a label into its box, whose coordinates count from an origin. Without a box it is left out.
+function write(label, text, box, [left, top]) {
+  label.textContent = box ? text : "";
+  if (box) set(label, { x: box.x - left, y: box.y - top + 4 });
 }
 
 function set(element, attributes) {

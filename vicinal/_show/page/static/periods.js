@@ -1,13 +1,15 @@
 // Charts of an outcome over periods of time: stacked bars and stepped lines.
 
-import { shape } from "./svg.js";
+import { formatLimit, formatNumber } from "./numbers.js";
+import { shape, widthOf } from "./svg.js";
 
 const COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#888888"];
 const DASHES = [["solid", "none"], ["dashed", "6 3"], ["dotted", "2 3"]]; // in the key, and in the chart
 const TOP = 8; // pixels; horizontal positions are in per cent, so that texts keep their size at any width
 const BOTTOM = 152;
 const HEIGHT = 186;
-const MAX_VALUE_TEXT = 8; // characters that fit beside the axis
+const LIMIT_LINES = ["lower", "upper"];
+const SAME_HEIGHT = 1e-4; // of the axis; a plan meets its limit, or zero, only within its tolerance
 const ROUNDING = 1e-6; // of a sum of widths, as a share of the largest
 
 export function showPeriodCharts(box, charts) {
@@ -64,10 +66,13 @@ function draw(chart) {
     plot.append(shape("path", { d, class: "steps", stroke, "stroke-dasharray": dashes }));
     key.append(explain(name, "dash", { borderTop: `2px ${border} ${stroke}` }));
   });
+  const limits = layers.length ? LIMIT_LINES.flatMap((name) => lines[name] ?? []) : [];
+  const values = labelValues(low, high, limits, y);
   const figure = document.createElement("figure");
+  figure.style.setProperty("--values", `${Math.max(...values.map((label) => widthOf(label.textContent)))}px`);
   figure.append(
     Object.assign(document.createElement("figcaption"), { textContent: `${title} (${unit})` }),
-    shape("svg", { height: HEIGHT, role: "img", "aria-label": title }, plot, ...labelValues(low, high, y), ...labelPeriods(chart, edges, x)),
+    shape("svg", { height: HEIGHT, role: "img", "aria-label": title }, plot, ...values, ...labelPeriods(chart, edges, x)),
     key,
   );
   return figure;
@@ -82,11 +87,11 @@ function explain(name, className, style) {
   return entry;
 }
 
-function labelValues(low, high, y) {
+function labelValues(low, high, limits, y) {
   const middle = Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2;
   return [low, middle, high].map((value) => {
-    const rounded = Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3));
-    const text = String(rounded).length > MAX_VALUE_TEXT ? rounded.toExponential().replace("e+", "e") : String(rounded);
+    const exact = [0, ...limits].find((limit) => Math.abs(value - limit) < SAME_HEIGHT * (high - low));
+    const text = exact === undefined ? formatNumber(value) : formatLimit(exact);
     return shape("text", { x: -6, y: y(value) + 4, "text-anchor": "end" }, text);
   });
 }

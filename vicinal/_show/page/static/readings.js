@@ -2,7 +2,7 @@
 // recorded rounds, so their latest value need not be an agent's current one.
 // @ts-check
 
-import { number } from "./data.js";
+import { formatNumber, largestSize } from "./numbers.js";
 
 /** @import { Data } from "./data.js" */
 /**
@@ -50,6 +50,14 @@ export class Readings {
   }
 
   /**
+   * Return the result of `measureSizes` for a frame.
+   * @param {number} frame
+   */
+  sizesAt(frame) {
+    return measureSizes(this.data.names.map((name) => [name, this.data.largest(name, frame)]));
+  }
+
+  /**
    * Return whether the last frame of a series has the return values, as that of a judged estimate does.
    * @param {string} name
    */
@@ -85,11 +93,22 @@ export class Readings {
     const endings = new Map();
     for (const [i, text] of Object.entries(this.finalTexts?.[name] ?? {})) {
       if (Number.isFinite(Math.fround(Number(text)))) continue;
-      const word = WORDS.get(text)?.word ?? number(Number(text));
+      const word = WORDS.get(text)?.word ?? formatNumber(Number(text));
       endings.set(word, [...(endings.get(word) ?? []), Number(i)]);
     }
     return endings;
   }
+}
+
+/**
+ * Return a function that gives the largest size among the values of a name. The entries of a vector count together.
+ * @param {[string, number][]} values with their names
+ */
+export function measureSizes(values) {
+  const vectorOf = (/** @type {string} */ name) => name.replace(/\.\d+$/, "");
+  const sizes = new Map();
+  for (const [name, value] of values) sizes.set(vectorOf(name), largestSize([value, sizes.get(vectorOf(name))]));
+  return (/** @type {string} */ name) => sizes.get(vectorOf(name)) ?? 0;
 }
 
 /**

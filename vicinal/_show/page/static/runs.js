@@ -2,7 +2,8 @@
 
 import uPlot from "./vendor/uPlot.js";
 import { axes, decades, drawFloor, findFloor, liftFinalZeros } from "./curves.js";
-import { number } from "./data.js";
+import { titleOf } from "./data.js";
+import { formatCount, formatNumber } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
 import { linkToPage, request } from "./requests.js";
 import { element } from "./verdict.js";
@@ -100,15 +101,17 @@ class Runs {
     name.className = "text";
     name.append(tick, " ", link);
     const state = element("td", STATES[run.state]);
-    state.className = `text ${{ kept: "good", partial: "", unchecked: "", live: "" }[run.state] ?? "bad"}`;
-    state.title = run.text;
-    const time = run.seconds == null ? "–" : `${number(run.seconds, 3)} s${run.mode === "virtual" ? " virtual" : ""}`;
+    const look = { kept: "good", partial: "", unchecked: "", live: "" }[run.state] ?? "bad";
+    state.className = `text ${look}`;
+    if (look === "bad" && run.text) state.append(element("p", run.text, "reason"));
+    else state.title = run.text;
+    const time = run.seconds == null ? "–" : `${formatNumber(run.seconds, { digits: 3 })} s${run.mode === "virtual" ? " virtual" : ""}`;
     const began = run.started ? new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString() : "–";
-    const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", count === undefined ? "–" : count.toLocaleString("en")));
+    const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", formatCount(count)));
     if (run.mechanism === "protocol") counts[2].title = "including empty messages";
     row.append(
       name, state, ...[run.scenario, run.mechanism].map((text) => Object.assign(element("td", text ?? ""), { className: "text" })),
-      ...counts, element("td", number(run.welfare, 6)), element("td", number(run.allocation_error ?? run.error, 2)), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
+      ...counts, element("td", formatNumber(run.welfare, { digits: 6, isExact: true })), element("td", formatNumber(run.allocation_error ?? run.error, { digits: 2 })), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
     );
     return row;
   }
@@ -139,9 +142,10 @@ class Runs {
     if (address.href !== location.href) history.replaceState(null, "", address);
     document.body.dataset.compared = String(chosen.length);
     $("hint").hidden = chosen.length > 0;
+    $("hint").textContent = this.runs.length ? "Select runs below to compare them." : "There is no run yet. A new one appears below as it begins.";
     $("plot").hidden = chosen.length === 0;
     $("keys").replaceChildren(...chosen.map(([name, { of }], k) => {
-      const made = element("span", ` ${name}${of === "error" ? "" : of === null ? " (nothing recorded)" : " (residual)"}`);
+      const made = element("span", ` ${name}${describeCurve(of)}`);
       const mark = element("i");
       mark.style.borderTop = `3px ${LOOKS[k][1].length ? "dashed" : "solid"} ${LOOKS[k][0]}`;
       made.prepend(mark);
@@ -163,6 +167,12 @@ class Runs {
       $("plot"),
     );
   }
+}
+
+// Return what a key adds to the name of a run, given the series that its curve is made of.
+function describeCurve(series) {
+  if (series === "error") return "";
+  return series === null ? " (nothing recorded)" : ` (no target; largest |${titleOf(series)}|)`;
 }
 
 function showProblem(text) {

@@ -27,7 +27,11 @@ export const AGENT_OUTAGES = {
 };
 export const LINK_OUTAGES = { cut: "cut", partition: "cut", "broker-kill": "cut", hold: "held" };
 export const UNDER_CHURN = ["absent", "unheard"]; // the states of an agent that is not known to be present
-const PRECEDENCE = ["left", "stopped", "down", "paused", "silent", ...UNDER_CHURN]; // what is known hides what is inferred
+// An agent has one state at a time. What is known hides what is inferred.
+const PRECEDENCE = ["unstarted", "left", "stopped", "down", "paused", "absent", "silent", "unheard"];
+
+// Order outages so that each hides those before it.
+export const compareOutages = (a, b) => PRECEDENCE.indexOf(b.state) - PRECEDENCE.indexOf(a.state);
 
 // Turn events {time, kind, agents, links, lasts} into outages {from, to, state, kind, agent or link}. One without a
 // duration lasts until "back" or "heal".
@@ -56,7 +60,7 @@ export function listOutages(events) {
 // Return the state of each agent that is `away` at some time of an interval, and the `cuts` of links.
 export function outagesWithin(outages, from, to = from) {
   const current = outages.filter((outage) => outage.from <= to && from < outage.to);
-  const ofAgents = current.filter(({ link }) => !link).sort((a, b) => PRECEDENCE.indexOf(b.state) - PRECEDENCE.indexOf(a.state));
+  const ofAgents = current.filter(({ link }) => !link).sort(compareOutages);
   return { away: new Map(ofAgents.map(({ agent, state }) => [agent, state])), cuts: current.filter(({ link }) => link) };
 }
 
@@ -96,9 +100,9 @@ export function statesAt(data, sketch, frame, { newest, away, unrecorded, names 
   const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "unconverged" : "done");
   return Array.from(times, (time, i) => {
     const heard = newest ? sketch.states[i] : "-";
-    if (away.has(i)) return away.get(i);
-    if (heard === "x") return "down";
-    if (absent.has(i)) return "absent";
+    const causes = [away.get(i), heard === "x" && "down", absent.has(i) && "absent"];
+    const outage = PRECEDENCE.find((state) => causes.includes(state));
+    if (outage) return outage;
     if (data.tick && "dg".includes(heard)) return "done";
     if (!Number.isNaN(time)) {
       const limit = data.thresholds[i] ?? null;

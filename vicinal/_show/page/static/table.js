@@ -1,12 +1,12 @@
 // The agent table, with sorting, search and paging. Private columns are loaded only on request.
 
-import { nameOf, colour, number, titleOf } from "./data.js";
+import { nameOf, titleOf } from "./data.js";
+import { formatNumber } from "./numbers.js";
 import { writeReading } from "./readings.js";
 import { STATES } from "./states.js";
 
 const ROWS = 20;
 const DIGITS = 5;
-const MAX_EXACT_MEASUREMENT = 2 ** 24; // above this, the last digits of a whole float32 need not be the run's
 
 export class Table {
   constructor(card, run, readings, choose) {
@@ -80,7 +80,8 @@ export class Table {
     this.states = states;
     this.chosen = chosen;
     this.values = new Map(this.data.names.map((name) => [name, this.readings.at(name, frame)]));
-    this.digits = new Map(this.data.names.map((name) => [name, this.data.digitsOf(name, DIGITS)]));
+    const sizeOf = this.readings.sizesAt(frame);
+    this.styles = new Map(this.data.names.map((name) => [name, { digits: this.data.digitsOf(name, DIGITS), beside: sizeOf(name) }]));
     this.draw();
   }
 
@@ -142,8 +143,8 @@ export class Table {
     this.columns.forEach((column, k) => {
       const cell = row.cells[k];
       const reading = column.text || column.key === "degree" ? undefined : this.values.get(column.key)?.[i];
-      const limit = reading?.isExact ? Number.MAX_SAFE_INTEGER : MAX_EXACT_MEASUREMENT;
-      const text = reading ? writeReading(reading, (value) => shown(value, this.digits.get(column.key), limit)) : shown(this.value(i, column));
+      const style = { ...this.styles.get(column.key), isExact: reading?.isExact };
+      const text = reading ? writeReading(reading, (value) => formatNumber(value, style)) : shown(this.value(i, column));
       if (column.key === "state") {
         const look = STATES[this.states[i]];
         cell.firstChild.style.borderColor = `var(--${look.variable})`;
@@ -162,9 +163,9 @@ function ownColumns(own) {
   return [...names];
 }
 
-// Write a cell. A whole number below the `limit` gets all its digits.
-function shown(value, digits = DIGITS, limit = Number.MAX_SAFE_INTEGER) {
-  if (typeof value === "number") return Number.isInteger(value) && Math.abs(value) < limit ? String(value) : number(value, digits);
+// Write a cell that holds no measurement.
+function shown(value) {
+  if (typeof value === "number") return formatNumber(value, { digits: DIGITS, isExact: true });
   if (Array.isArray(value)) return value.map((entry) => shown(entry)).join("  ");
   if (value !== null && typeof value === "object") return Object.entries(value).map(([k, v]) => `${k} ${shown(v)}`).join(", ");
   return value === undefined || value === null ? "–" : String(value);

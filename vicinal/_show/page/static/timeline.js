@@ -1,6 +1,7 @@
 // The timeline: rounds per second, fault markers and the replay position.
 
-import { colour, number, onResize } from "./data.js";
+import { colour, onResize } from "./data.js";
+import { formatNumber } from "./numbers.js";
 
 const KINDS = {
   crash: "down", amnesia: "down", down: "down", "broker-kill": "down",
@@ -131,7 +132,7 @@ export class Timeline {
     pen.font = "11px system-ui";
     pen.textAlign = "left";
     pen.textBaseline = "top";
-    pen.fillText(this.data.tick ? "faults over the time of the run" : `rounds per second (up to ${number(this.most, 3)}) over ${this.isVirtual ? "virtual" : "wall"} time`, 0, 1);
+    pen.fillText(this.data.tick ? "faults over the time of the run" : `rounds per second (up to ${formatNumber(this.most, { digits: 3 })}) over ${this.isVirtual ? "virtual" : "wall"} time`, 0, 1);
   }
 
   ticks(pen, width, base, x) {

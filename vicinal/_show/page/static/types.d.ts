@@ -2,6 +2,11 @@
 
 export type Point = [number, number];
 
+export interface Line {
+  start: Point;
+  end: Point;
+}
+
 /** A rectangle around its centre. */
 export interface Box {
   x: number;

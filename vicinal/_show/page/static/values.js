@@ -1,26 +1,30 @@
 // The texts of values and messages, which arrive in Python's notation.
 
+import { formatNumber } from "./numbers.js";
 import { clip, countDigitsWithin, shortenApart } from "./shorten.js";
 
 const MAX_CAPTION = 16; // characters
 const STRING = /'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?/.source; // the end may have been cut off
-const STRING_OR_FLOAT = new RegExp(`${STRING}|\\d+\\.\\d+(?![\\d…])|\\b(?:inf|nan)\\b`, "g");
+const FLOAT = /(?:\b\d+(?:\.\d+)?e[-+]\d+|\d+\.\d+)(?![\d…])/.source;
+const STRING_OR_FLOAT = new RegExp(`${STRING}|${FLOAT}|\\b(?:inf|nan)\\b`, "g");
+const NUMBER = /^-?\d{1,15}(\.\d+)?(e[-+]?\d+)?$/; // JavaScript would round a longer whole number
 const STRING_OR_KEY = new RegExp(`(?:${STRING})(: )?`, "g");
 
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 
-// Round the decimals in a text to some significant digits. Strings within it stay as they are.
+// Round the decimals in a text to some significant digits. Strings within it stay as they are, and so do its commas.
 function roundFloats(text, digits) {
   return text.replace(STRING_OR_FLOAT, (token) => {
     if (token === "inf") return "∞";
     if (token === "nan") return "NaN";
     if (!/^\d/.test(token)) return token;
-    return String(Number(Number(token).toPrecision(Math.max(digits, token.indexOf(".")))));
+    return formatNumber(Number(token), { digits, isExact: true, isGrouped: false });
   });
 }
 
-// Shorten a value for display.
-export function shortText(text, digits = 4) {
+// Shorten a value for display. A number stands `beside` others of that size.
+export function shortText(text, digits = 4, beside = 0) {
+  if (NUMBER.test(text)) return formatNumber(Number(text), { digits, beside, isExact: !text.includes("e") });
   return /^'[^']+'$/.test(text) ? text.slice(1, -1) : roundFloats(text, digits);
 }
 

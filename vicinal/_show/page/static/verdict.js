@@ -1,6 +1,7 @@
 // The result card at the top of the page: the verdict, the checks, the notices and a summary of the outcome.
 
-import { formatCount } from "./data.js";
+import { formatCount } from "./numbers.js";
+import { fillBox } from "./overflow.js";
 import { showPeriodCharts } from "./periods.js";
 
 const LOOKS = {
@@ -58,8 +59,8 @@ function showOutcome(box, outcome) {
   const body = table.createTBody();
   const withInfinity = (text, k) => (k > 0 ? text.replace(/(?<=^|, )(-?)inf(?=$|,| and )/g, "$1∞") : text);
   for (const cells of outcome.rows) fill(body.insertRow(), "td", cells.map(withInfinity));
-  box.replaceChildren(table);
-  if (outcome.omitted) box.append(element("p", `and ${formatCount(outcome.omitted, "more agent")}; vicinal export writes all`));
+  const notes = outcome.omitted ? [element("p", `and ${formatCount(outcome.omitted, "more agent")}; vicinal export writes all`)] : [];
+  fillBox(box, table, ...notes);
 }
 
 function law({ name, value, remark, holds }) {

@@ -6,7 +6,9 @@ import { nameOf } from "./data.js";
 import { Lanes } from "./lanes.js";
 import { Log, concerns } from "./log.js";
 import { Menus, OWN_NAME } from "./menus.js";
+import { fillBox } from "./overflow.js";
 import { Pointers } from "./pointers.js";
+import { measureSizes } from "./readings.js";
 import { SpaceTime, findPast } from "./spacetime.js";
 import { STATES, UNDER_CHURN, outagesWithin } from "./states.js";
 import { RETURNED, Steps, isHeld, listChanges } from "./steps.js";
@@ -30,6 +32,8 @@ export class Watch {
   constructor(box, run, graph, { choose, onStep = () => {}, opensAtEnd = false }) {
     Object.assign(this, { box, run, graph, choose, onStep, opensAtEnd });
     this.events = [];
+    this.states = []; // of the agents, at the step shown
+    this.unrecorded = new Set(run.unrecorded);
     this.step = 0;
     this.cursor = REST; // the position of the arrows, in steps
     this.mode = "paused"; // or "playing", or "following" a live run
@@ -66,6 +70,11 @@ export class Watch {
 
   get isAfterCut() {
     return this.steps?.list[this.step]?.isAfterCut ?? false;
+  }
+
+  // Whether the trace has the step shown. It then decides the agents' states for the whole page.
+  get showsStep() {
+    return this.steps?.list[this.step] !== undefined && !this.isAfterCut;
   }
 
   listen() {
@@ -276,11 +285,14 @@ export class Watch {
     this.part("count").textContent = `step ${k + 1} of ${steps.list.length}`;
     const agents = this.run.ids.map((_, i) => steps.agentAt(i, k));
     const { away, cuts } = outagesWithin(this.isAfterCut ? [] : steps.outages, k);
-    const states = agents.map(({ status }, i) => {
+    const states = agents.map(({ status, state }, i) => {
       const ending = this.endingOf(i);
       if (ending === "failed") return ending;
-      return status === "done" ? status : away.get(i) ?? ending ?? status;
+      if (status === "done") return status;
+      return away.get(i) ?? ending ?? (this.unrecorded.has(i) && state.size === 0 ? "unrecorded" : status);
     });
+    this.states = states;
+    this.sizeOf = measureSizes(agents.flatMap(({ state }) => Array.from(state, ([name, text]) => [name, Number(text)])));
     const { at } = steps.list[k];
     const followsRound = !steps.timed && !steps.showsSent && at > 0 && at < Infinity && k !== steps.failing;
     const exception = agents.some(({ recordedIn, status }) => recordedIn || status === "done") ? " or older" : "";
@@ -304,23 +316,15 @@ export class Watch {
     return step >= (ending === "failed" ? steps.failing ?? steps.last : steps.last) ? ending : undefined;
   }
 
-  // Return the agents' states, corrected by who runs and who has returned at the step shown. Measurements do not tell that.
-  correctStates(states) {
-    const { steps, step } = this;
-    const hasAllReturns = !steps.timed && steps.list.at(-1)?.isResult && step < steps.last;
-    const { away } = outagesWithin(steps.outages, step);
-    return states.map((state, i) => {
-      const traced = steps.agentAt(i, step);
-      const ending = this.endingOf(i);
-      if (ending === "failed") return ending;
-      if (traced.status === "done" && (steps.timed || hasAllReturns)) return "done";
-      if (ending && !STATES[state].sign) return ending;
-      // A frame may cover several rounds, so the step decides.
-      if (UNDER_CHURN.includes(away.get(i)) && !STATES[state].sign) return away.get(i);
-      if (state === "absent" && !this.isAfterCut) return steps.list[step]?.isResult ? "done" : "playing";
-      if (state === "unknown" && traced.state.size > 0) return "playing"; // infinity leaves no measurement
-      if (["failed", "aborted"].includes(state) && step < steps.last) return "playing";
-      return hasAllReturns && state === "done" ? "playing" : state;
+  // Return the states at the step shown, with what only the `measured` ones tell: who has converged.
+  addConvergence(measured) {
+    const isLast = this.step === this.steps.last;
+    const { isResult } = this.steps.list[this.step];
+    return this.states.map((state, i) => {
+      if (measured[i] === "unheard") return "unheard"; // the page follows a run whose server no longer answers
+      if (state !== "playing" && (state !== "done" || !isResult || this.steps.timed)) return state;
+      if (measured[i] === "rest" || (isLast && ["done", "unconverged"].includes(measured[i]))) return measured[i];
+      return isResult ? "done" : state;
     });
   }
 
@@ -338,7 +342,7 @@ export class Watch {
     this.part("key-pointer").lastChild.textContent = ` ${pointed}`;
     const texts = showsNames ? values.map((_, i) => nameOf(this.run, i)) : values.map(withoutClass);
     const fills = values.map((text) => this.colours.of(text, this.step));
-    return { texts, digits: this.steps.digitsOf(name), fills, showsNames, pointers };
+    return { texts, digits: this.steps.digitsOf(name), beside: this.sizeOf(name), fills, showsNames, pointers };
   }
 
   drawMessages() {
@@ -361,15 +365,16 @@ export class Watch {
     const box = this.part("states");
     box.classList.toggle("few", chosen !== null);
     box.classList.remove("narrow");
-    box.replaceChildren(...(chosen === null ? this.buildTables(shown, names, agents, states) : [this.buildColumns(shown, names, agents, states)]));
+    const notes = [];
+    if (all.length > shown.length) notes.push(element("p", `and ${all.length - shown.length} more; click an agent to see its state`, "quiet"));
+    if (steps.values.size === 0) notes.push(element("p", "What agents keep in node.state appears here.", "quiet"));
+    fillBox(box, ...(chosen === null ? this.buildTables(shown, names, agents, states) : [this.buildColumns(shown, names, agents, states)]), ...notes);
     const stored = names.filter((name) => STORED.test(name));
     if (chosen === null && box.scrollWidth > box.clientWidth && stored.length && stored.length < names.length) {
-      box.replaceChildren(...this.buildTables(shown, names.slice(0, -stored.length), agents, states));
-      box.append(element("p", "Click an agent to see its store.", "quiet"));
+      const tables = this.buildTables(shown, names.slice(0, -stored.length), agents, states);
+      fillBox(box, ...tables, element("p", "Click an agent to see its store.", "quiet"), ...notes);
     }
     if (box.scrollWidth > box.clientWidth) box.classList.add("narrow"); // which shortens the long values
-    if (all.length > shown.length) box.append(element("p", `and ${all.length - shown.length} more; click an agent to see its state`, "quiet"));
-    if (steps.values.size === 0) box.append(element("p", "What agents keep in node.state appears here.", "quiet"));
   }
 
   // Many agents with little state get several tables, side by side.
@@ -421,7 +426,7 @@ export class Watch {
       const cell = Object.assign(element("td", "", changed.includes(name) ? "new" : ""), { title: text });
       cell.classList.toggle("long", MAY_BE_CLIPPED.test(text));
       cell.classList.toggle("list", text.startsWith("[")); // it is clipped at its start, because a log changes at its end
-      cell.append(element("bdi", shortText(text, Math.max(4, this.steps.digitsOf(name)))));
+      cell.append(element("bdi", shortText(text, Math.max(4, this.steps.digitsOf(name)), this.sizeOf(name))));
       return cell;
     });
   }
