@@ -252,7 +252,7 @@ def test_an_empty_list_fills_and_shows_a_failed_runs_reason_and_curve(tmp_path, 
     assert "no run yet" in page.inner_text("#hint")
     with pytest.raises(vicinal.RunFailed):
         vicinal.run([(0, 1)], halve_and_fail, lockstep=True, out=tmp_path / "runs/crashed")
-    read_row(eyes, "crashed").get_by_text("the <b>sensor</b> is broken").wait_for()
+    read_row(eyes, "crashed").get_by_text("the <b>sensor</b> is broken (test_gallery.py, line").wait_for()
     page.evaluate(READ_CURVES)
     read_row(eyes, "crashed").locator("input").click()
     page.wait_for_selector("body[data-compared='1']")

@@ -13,6 +13,7 @@ from vicinal._results.record.run_files import directory
 from vicinal._results.record.run_files.run_folder import list_run_directories
 from vicinal._show.page import scene
 from vicinal._show.page.event_stream import UpdateBroadcaster
+from vicinal._show.page.machine_paths import hide_folders
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.errors import UserError
 from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
@@ -173,7 +174,8 @@ def _summarise_run(run_dir: Path) -> dict[str, object]:
             }
         if "failed" in outcome:
             state = "interrupted" if outcome.get("interrupted") else "failed"
-            return {**summary, "state": state, "text": str(outcome["failed"]).partition("\n")[0]}
+            reason = str(outcome["failed"]).partition("\n")[0]
+            return {**summary, "state": state, "text": hide_folders(reason, ())}
         if "kept_promise" not in outcome:  # older versions did not store whether the run passed
             outcome = _summarise_verdict(run_dir, outcome)
     except UserError as error:
@@ -182,7 +184,7 @@ def _summarise_run(run_dir: Path) -> dict[str, object]:
     if outcome.get("mechanism") == ASYNC_MECHANISM and "async_tick_seconds" in outcome:
         del summary["rounds"]
     verdict = summarise_stored_verdict(outcome)
-    return {**summary, "state": verdict.state, "text": verdict.details}
+    return {**summary, "state": verdict.state, "text": hide_folders(verdict.details, ())}
 
 
 def _summarise_verdict(run_dir: Path, outcome: dict[str, object]) -> dict[str, object]:

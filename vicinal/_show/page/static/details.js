@@ -142,6 +142,7 @@ export class Details {
         const style = { ...styles[k], isExact: readings[k][i].isExact };
         return verb ? `${verb} ${formatNumber(Math.abs(value), style)}` : formatNumber(value, style);
       }))));
+      for (const cell of row.cells) cell.classList.toggle("phrase", cell.textContent.includes(" ")); // a number alone never wraps
     }
     return table;
   }
