@@ -208,6 +208,7 @@ nav:
           - Data of real size: project/benchmarks-real-data.md
           - Markets and decisions: project/benchmarks-markets.md
           - Speed of async agents: project/benchmarks-async-agents.md
+          - Agents for services: project/benchmarks-services.md
           - Finding bugs: project/benchmarks-finding-bugs.md
           - Recovery from faults: project/benchmarks-recovery.md
           - Charging cars: project/benchmarks-charging.md

@@ -13,6 +13,7 @@ import time
 PARTS = {
     "exchange": "peers.table",
     "start": "peers.whole_jobs",
+    "start-up": "start_up",
     "runs": "whole_runs",
     "launchers": "launchers",
     "long": "long_runs",
@@ -43,6 +44,7 @@ PARTS = {
     "faults": "chaos --what all --repeats 1 --seconds 5",
     "lost": "large_messages",
     "connect": "connected",
+    "services": "services",
     "search": "explore_speed",
 }
 

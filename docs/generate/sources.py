@@ -27,6 +27,7 @@ TEXTS = {
     "benchmarks/size.md": "project/benchmarks-size.md",
     "benchmarks/markets.md": "project/benchmarks-markets.md",
     "benchmarks/async-agents.md": "project/benchmarks-async-agents.md",
+    "benchmarks/services.md": "project/benchmarks-services.md",
     "benchmarks/finding-bugs.md": "project/benchmarks-finding-bugs.md",
     "benchmarks/recovery.md": "project/benchmarks-recovery.md",
     "benchmarks/charging.md": "project/benchmarks-charging.md",
