@@ -87,6 +87,18 @@ def boxes(graph):
     assert "another value" not in caplog.text  # although the worker had not imported far_late
 
 
+def test_a_seed_in_a_module_does_not_make_the_rows_repeat(url, script):
+    Path("project/far_seeded.py").write_text(
+        "import random\nrandom.seed(1)\ndraw = lambda: random.random()\n"
+    )
+    study = script("import far_seeded\n" + AGENT.format("far_seeded.draw()"))
+    first, again = (
+        vicinal.sweep([(0, 1)], study.agent, seeds=4, lockstep=True, out=False, workers=url) for _ in range(2)
+    )
+    assert len(set(first["mean"])) == 4
+    assert list(again["mean"]) == list(first["mean"])
+
+
 def test_an_error_names_the_users_file_and_not_its_copy(url, script):
     study = script("import far_failing\n" + AGENT.format("far_failing.fail()"))
     assert study.far_failing.__file__ in sweep(study.agent, workers=url)["error"][0].as_py()
