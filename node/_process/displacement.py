@@ -8,7 +8,7 @@ connections that have not logged in, which serve here as *witnesses*.
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker.transport import BrokerRefused, BrokerUnreachable
@@ -22,21 +22,32 @@ type CreateTransport = Callable[[asyncio.Future[str]], Transport]
 _LOGIN_SECONDS = 5.0  # arbitrary
 # A broker closes a displaced connection before it admits the new one, so the news takes at most this long.
 _DISPLACEMENT_SECONDS = 0.2
-# A displaced node tries again within a second. The rest is for its login.
-_RIVAL_SECONDS = 3.0
-# Resets that strike single connections at random spare all witnesses during all trials once in 9^5, or 59,049
-# times. Resets that strike the whole link, or connections of some age, never do.
+# Resets that strike single connections at random spare all witnesses during five trials once in 9^5, or
+# 59,049 times. Resets that strike the whole link, or connections of some age, never do.
 _WITNESSES = 8
-_TRIALS = 5
 
 
-async def has_rival(address: Address, create: CreateTransport) -> bool:
+class Trials(NamedTuple):
+    """How many logins in a row must be lost to show a rival, and within how many seconds each."""
+
+    logins: int
+    seconds: float
+
+
+# A displaced node tries again within a second. The rest is for its login.
+TRIALS_OF_NEWCOMER = Trials(logins=5, seconds=3.0)
+# A node at work outlasts a newcomer, which logs in eight times before it ends. Nor does it wait until a
+# supervisor has started that newcomer again.
+TRIALS_AT_WORK = Trials(logins=10, seconds=1.5)
+
+
+async def has_rival(address: Address, create: CreateTransport, trials: Trials) -> bool:
     """Return whether another process is seen to displace the connections of this login.
 
     Call it only while the login's own connection is down, because the trials would displace that too.
     """
     try:
-        return await _is_login_exclusive(create) and await _are_only_logins_lost(address, create)
+        return await _is_login_exclusive(create) and await _are_only_logins_lost(address, create, trials)
     except BrokerUnreachable, BrokerRefused, OSError:
         return False
 
@@ -48,14 +59,14 @@ async def _is_login_exclusive(create: CreateTransport) -> bool:
         return first_lost.done()
 
 
-async def _are_only_logins_lost(address: Address, create: CreateTransport) -> bool:
+async def _are_only_logins_lost(address: Address, create: CreateTransport, trials: Trials) -> bool:
     """Return whether one login after another is soon lost, while no witness is."""
     async with contextlib.AsyncExitStack() as stack:
         witnesses = [await stack.enter_async_context(_open_witness(address)) for _ in range(_WITNESSES)]
-        for _ in range(_TRIALS):
+        for _ in range(trials.logins):
             async with _log_in(create) as lost:
                 ends: list[asyncio.Future[str] | asyncio.Task[None]] = [lost, *witnesses]
-                await asyncio.wait(ends, timeout=_RIVAL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(ends, timeout=trials.seconds, return_when=asyncio.FIRST_COMPLETED)
                 if not lost.done() or any(witness.done() for witness in witnesses):
                     return False
         return True

@@ -12,7 +12,7 @@ import weakref
 import pytest
 
 import vicinal
-from tests.deploy.connect.plant import WAIT, Cable, exchange, until
+from tests.deploy.connect.plant import WAIT, Cable, Plant, exchange, until
 from vicinal._base.system.elapsed_time import read_elapsed_seconds
 from vicinal.broker import codec
 from vicinal.node._process import displacement
@@ -75,6 +75,59 @@ async def test_an_error_of_the_node_does_not_cut_the_clean_up_of_its_tasks_short
             await node.receive()
     await rival
     assert cleaned.is_set()
+
+
+async def test_a_waiting_task_does_not_cut_the_clean_up_of_a_failed_block_short(nats, monkeypatch):
+    monkeypatch.setattr(agent, "CLEANUP_SECONDS", WAIT)
+    cleaned = asyncio.Event()
+    with pytest.raises(vicinal.UserError, match="already connected"):  # noqa: PT012
+        async with nats.join("a") as node, asyncio.TaskGroup() as tasks:
+            tasks.create_task(node.receive())
+            rival = asyncio.create_task(claim_id(nats))
+            try:
+                await asyncio.Future()
+            finally:
+                with pytest.raises(vicinal.UserError, match="already connected"):
+                    await node.call("b", "goodbye")
+                await asyncio.sleep(0.2)
+                cleaned.set()
+    await rival
+    assert cleaned.is_set()
+
+
+async def test_an_error_reaches_a_wait_on_which_the_clean_up_depends(nats, monkeypatch):
+    monkeypatch.setattr(agent, "CLEANUP_SECONDS", 0.01)
+    with pytest.raises(vicinal.UserError, match="already connected"):  # noqa: PT012
+        async with nats.join("a") as node:
+            waits = await start_waits(node)
+            rival = asyncio.create_task(claim_id(nats))
+            try:
+                await asyncio.Future()
+            finally:
+                await asyncio.wait(waits)
+    await rival
+    assert [type(wait.exception()) for wait in waits] == [vicinal.UserError] * 2
+
+
+async def test_a_failed_node_disconnects_inside_a_task_group(nats):
+    with pytest.RaisesGroup(vicinal.UserError):
+        async with asyncio.TaskGroup() as tasks, nats.join("a") as node:
+            tasks.create_task(node.receive())
+            rival = asyncio.create_task(claim_id(nats))
+            await asyncio.Future()
+    await rival
+    assert "vicinal plant/a" not in [task.get_name() for task in asyncio.all_tasks()]
+
+
+async def test_a_task_that_waits_again_after_every_error_lets_others_run(nats):
+    async with nats.join("a") as node:
+        pass
+    for wait in (node.receive, node.saved, lambda: node.call("b", 1), lambda: node.call("a", 1)):
+        other = asyncio.Event()
+        asyncio.get_running_loop().call_soon(other.set)
+        with pytest.raises(vicinal.UserError, match="has disconnected"):
+            await wait()
+        assert other.is_set()
 
 
 @pytest.mark.extended("collects garbage")
@@ -179,6 +232,20 @@ async def test_the_first_message_that_finds_no_room_is_logged(nats, library, mon
         assert a.status()["dropped"] == {"send-buffer-full": 2}
     (warning,) = caplog.messages
     assert "dropped a message (send-buffer-full)" in warning
+
+
+@pytest.mark.extended("waits for reconnections")
+async def test_a_node_at_work_outlasts_a_second_process_even_if_both_look_for_a_rival(monkeypatch):
+    async def start_second():
+        with pytest.raises(vicinal.UserError, match="another process displaces this one"):
+            async with plant.join("a"):
+                await asyncio.Future()
+
+    monkeypatch.setattr(claim, "_LOSSES_BEFORE_SUSPICION", 1)
+    async with Plant("mosquitto") as plant, plant.join("a") as a, plant.join("b") as b:
+        monkeypatch.setattr(claim, "_OBJECTION_SECONDS", WAIT)  # the second stays a newcomer
+        await start_second()
+        await exchange(a, b, "still here")
 
 
 class FlappingCable(Cable):

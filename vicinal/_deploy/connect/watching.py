@@ -12,6 +12,7 @@ from vicinal.broker.workload import Workload
 from vicinal.node._async.port import MESSAGE_KIND, describe_body
 from vicinal.node._process.async_agents.connected.agent import SILENCE_SECONDS
 from vicinal.node._process.connection import ReconnectingConnection
+from vicinal.node._process.displacement import TRIALS_OF_NEWCOMER
 from vicinal.node._values.instances import rebuild
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ async def watch_network(
 
     async def give_way(quick_losses: int) -> None:
         if quick_losses > 1:  # sooner than a node does whose login the watcher has borrowed
-            await connection.refuse_displacement()
+            await connection.refuse_displacement(TRIALS_OF_NEWCOMER)
 
     connection = ReconnectingConnection("builtin", address, secrets.token_hex(9), receive)
     connection.workload = Workload(codec.MAX_MESSAGE_MIB, silence_seconds=SILENCE_SECONDS)

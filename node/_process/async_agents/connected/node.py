@@ -1,6 +1,7 @@
 """The node that ``vicinal.connect`` gives."""
 
-from typing import TYPE_CHECKING, NoReturn, TypedDict
+from collections.abc import Hashable
+from typing import TYPE_CHECKING, Any, NoReturn, TypedDict
 
 from vicinal.errors import UserError
 from vicinal.node._async.node import Node
@@ -24,8 +25,8 @@ class ConnectedNode(Node):
     """The ``Node`` that ``vicinal.connect`` gives. It can also tell your program how it is doing.
 
     If it ends with an error, so does each ``receive``, ``call`` and ``saved`` that the cancellation of its
-    block has not reached. If the block ends for another reason, a waiting ``receive`` or ``call`` is
-    cancelled.
+    block has not reached within 2 s. If the block ends for another reason, a waiting ``receive`` or ``call``
+    is cancelled.
     """
 
     def __init__(self, port: Port, driver: ConnectedAgent) -> None:
@@ -54,6 +55,12 @@ class ConnectedNode(Node):
             "dropped": dict(port.dropped),
             "clock_difference": round(driver.clock.measure_difference(), 3) or 0.0,  # and never -0.0
         }
+
+    async def call(self, to: Hashable, body: object) -> Any:
+        """Do as ``Node.call``, or raise the error with which the node ends."""
+        if self.__driver.ended.done():
+            await self.__driver.refuse_wait()
+        return await super().call(to, body)
 
     async def saved(self) -> None:
         """Do as ``Node.saved``.
