@@ -65,6 +65,12 @@ ONE_WAY = {"back": ("BCA", [4.5, 7]), "forth": ("AB", [10])}
 BOTH_WAYS = {"back": ("BA", [10]), "forth": ("AB", [10])}
 
 
+def test_each_load_reads_an_edited_file_again():
+    for capacity in (3, 5):
+        name = save("links.csv", f"from,to,capacity\nA,B,{capacity}\n")
+        assert read_routes(name)["forth"] == ("AB", [capacity])
+
+
 @pytest.mark.parametrize("name", WRITERS)
 def test_a_file_is_directed_if_it_says_so(name):
     WRITERS[name](ring(), name)
