@@ -18,6 +18,10 @@ _SPELLINGS = (
     (r"(?<![a-z])(?:std|stunde|heure|hora|uur)(?![a-z])|(?<=\d)hr", "h"),
     (r"wattstunden?", "watt-hours"),
     (r"giga[- ]?watts?", "GW"),
+    (r"centigrade|celcius", "celsius"),
+    (r"\+ ?/ ?-", "±"),
+    # A row is one device with one stay, so these divide by 1.
+    (rf"{_PER} ?(?:car|ev|vehicle|charger|battery|device|session|stay|way|direction)(?![a-z])", " "),
 )
 # One factor of a unit, such as "/15 min", "MW2h" or "kW-1".
 _FACTOR = re.compile(
@@ -37,14 +41,18 @@ _REMARK = re.compile(
     |input|output|import|export|grid|battery|room|indoor|outdoor|forecast|measured|estimated?|est|approx
     |new|fixed|variable|marginal|energy|power|temperature|elektrisch|thermisch
     |fuel|cost|price|incl|excl|vat|tax|(?:[13]|single|three)[- ]?ph(?:ase)?|(?:19|20)\d\d
+    |pmin|pmax|must[- ]run|technical|stable|stored|need|requested|ambient|air|degradation|o&m
     |at|arrival|departure|and|or|in)(?![a-z\d])\.?""",
     re.I | re.X,
 )
 _MULTIPLE = r"thousand|million|['’]000"
 _PERIODIC = r"daily|weekly|monthly|yearly|annual|p\.a\."
+_TIMES_LONG_TIME = r"[-·⋅*.]? ?(?:yr?|year|month|mo|week|day)s?\b|[-·⋅*]a\b"  # as in EUR/kW-yr
 _SCALE = re.compile(rf"[\d%]|{_PER}|percent|{_MULTIPLE}|{_PERIODIC}", re.I)
 _SCALE_AFTER = re.compile(
-    rf"^ *(?:{_PER} *\w|\^|[x\u00d7*·] ?\d|m[23])|{_PER} ?\d* ?{_TIME}\b|{_MULTIPLE}|{_PERIODIC}", re.I
+    rf"^ *(?:{_PER} *\w|\^|[x\u00d7*·] ?\d|m[23]|{_TIMES_LONG_TIME})"
+    rf"|{_PER} ?\d* ?{_TIME}\b|{_MULTIPLE}|{_PERIODIC}",
+    re.I,
 )
 
 
@@ -81,6 +89,11 @@ def remove_remarks(text: str) -> str:
 def may_scale_unit(text: str) -> bool:
     """Return whether a text, such as "x 1000" or "per minute", may change a unit that it stands beside."""
     return bool(_SCALE.search(remove_remarks(text)))
+
+
+def may_name_duration(text: str) -> bool:
+    """Return whether a text, such as "ramp_10" or "MW in a minute", may say how long something takes."""
+    return bool(re.search(rf"\d|(?<![a-z])(?:{_TIME}|quarter|half|week)(?![a-z])|{_PERIODIC}", text, re.I))
 
 
 def parse_unit(text: str, *, is_price: bool = False, follows_name: bool = False) -> Unit | None:
