@@ -88,10 +88,10 @@ class _Name(Annotation):
         self._column = column
 
     @override
-    def get_window_extent(self, renderer: Any = None) -> Bbox:
+    def get_window_extent(self, renderer: Any = None, dpi: float | None = None) -> Bbox:
         """Leave out the pointer, which takes long to measure, and lies between the name and the panel."""
         self._column.arrange()
-        return Text.get_window_extent(self, renderer)
+        return Text.get_window_extent(self, renderer, dpi)
 
     @override
     def update_positions(self, renderer: Any) -> None:
