@@ -17,6 +17,7 @@ from vicinal.node._user_code.classes import NOTIFY, can_declare
 from vicinal.node._user_code.instance_dict import read_instance_dict
 from vicinal.node._user_code.own_classes import is_own_class
 from vicinal.node._user_code.records import is_record, read_record
+from vicinal.node._user_code.shared_state.contents import is_mock
 from vicinal.node._values.standard_types import UnsupportedValue, to_standard_zone
 
 # Base type -> a function that converts to it. Those for scalars bypass a subclass's own `__str__` or
@@ -39,6 +40,10 @@ _EXPECTED = (
     "numbers, text, dates, containers, arrays, frames, graphs, or your own dataclass, enum, "
     "NamedTuple or pydantic model"
 )
+_MOCK_ADVICE = (
+    "a mock does not travel; let the agents use it as a global variable, and run them in one process "
+    "with lockstep=True or virtual=True"
+)
 
 
 def convert(value: Any, *, is_result: bool) -> Any:
@@ -48,6 +53,8 @@ def convert(value: Any, *, is_result: bool) -> Any:
         is_result: whether the value is a return value or a final state. Those may hold any dataclass or enum.
     """
     cls: Any = type(value)
+    if is_mock(value):  # it would seem to have each of the methods below
+        raise UnsupportedValue(value, _MOCK_ADVICE)
     if isinstance(value, type):
         raise UnsupportedValue(value, expected=f"an instance, {value.__name__}(...), and not the class")
     if isinstance(value, np.generic):

@@ -200,3 +200,18 @@ def test_the_rows_of_a_sweep_fail_if_a_metric_reads_a_changed_rule(jobs):
 def test_the_inputs_cannot_be_shared():
     with pytest.raises(ValueError, match="got 'rules' as shared"):
         vicinal.Simulation(PAIR, replicate, variables={"rules": "shared"})
+
+
+@pytest.mark.parametrize("kind", [Mock, MagicMock])
+@pytest.mark.parametrize("argument", ["rules", "private"])
+def test_a_run_refuses_a_mock_among_its_inputs_and_takes_it_as_a_variable(kind, argument):
+    alarm = kind()
+
+    async def agent(node):
+        alarm(node.id)
+
+    inputs = {"rules": {"alarm": alarm}, "private": {0: alarm, 1: alarm}}
+    with pytest.raises(vicinal.ScenarioError, match=r"mock does not travel.*global variable.*virtual=True"):
+        vicinal.run(PAIR, agent, virtual=True, out=False, **{argument: inputs[argument]})
+    assert vicinal.run(PAIR, agent, virtual=True, out=False).passed
+    assert alarm.call_count == 2
