@@ -6,6 +6,7 @@ modules draw is then still equal everywhere, and a late import does not undo an 
 """
 
 import contextlib
+import os
 import random
 import sys
 from collections.abc import Iterator
@@ -43,7 +44,7 @@ def seed_for_run(seed: int) -> None:
 
 def _execute_apart(loader: SourceFileLoader, module: ModuleType) -> None:
     is_users = not is_bundled(loader.name) and (
-        is_in_requested_package(loader.name) or is_user_file(loader.path)
+        is_in_requested_package(loader.name) or is_user_file(os.fspath(loader.path))
     )
     with _use_states_of_imports() if is_users else contextlib.nullcontext():
         _execute_module(loader, module)

@@ -86,3 +86,14 @@ def test_a_sweep_with_one_job_leaves_the_generators_of_the_program_alone():
     np.random.seed(5)
     vicinal.sweep(PAIR, agent, seeds=2, jobs=1, lockstep=True, out=False)
     assert (random.getstate(), np.random.rand()) == (before, np.random.RandomState(5).rand())
+
+
+def test_a_process_can_load_a_file_that_is_given_as_a_path():
+    Path("settings.conf").write_text("print('loaded')")
+    program = (
+        "from vicinal.node._process.ending import prepare_process; prepare_process()\n"
+        "import importlib.machinery, pathlib, types\n"
+        "loader = importlib.machinery.SourceFileLoader('settings', pathlib.Path('settings.conf'))\n"
+        "loader.exec_module(types.ModuleType('settings'))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "loaded\n"
