@@ -235,3 +235,18 @@ def test_a_run_that_was_judged_without_the_fields_of_its_inputs_keeps_its_number
     meta["versions"]["vicinal"] = "0.23.0"
     (tmp_path / "run/meta.json").write_text(json.dumps(meta))
     assert verify_run_directory(tmp_path / "run").failed == ()
+
+
+def test_a_field_that_is_constant_but_for_rounding_does_not_count():
+    private = {0: {"rating": 1.1 * 3000}, 1: {"rating": 3300.0}}
+    assert private[0] != private[1]
+    assert answer(3300.001, 3300.0, private=private).passed
+
+
+def test_a_run_that_fails_only_for_a_field_names_the_scale_without_it():
+    private = {0: {"serial": 10_000, "load": 5001.0}, 1: {"serial": 10_002, "load": 15_001.0}}
+    result = answer(10_001.005, 10_001.0, private=private)
+    [notice] = result.notices
+    assert (result.passed, notice.endswith("set stopping.scale = 10001")) == (False, True)
+    assert answer(10_001.005, 10_001.0, {"stopping.scale": 10001}, private=private).passed
+    assert not answer(10_002.0, 10_001.0, private=private).notices
