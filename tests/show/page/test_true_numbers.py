@@ -48,12 +48,12 @@ def add_up(config):
     return config.private + sum(heard.broadcasts.values())
 
 
-@pytest.mark.parametrize(("trace", "own"), [(True, "20,000,001"), (False, "2e7")])
+@pytest.mark.parametrize(("trace", "own"), [(True, "20000001"), (False, "2e7")])
 def test_a_large_whole_number_is_exact_or_visibly_rounded(trace, own, eyes, page, show):
     show(vicinal.run(nx.complete_graph(3), add_up, private=AMOUNTS, lockstep=True, trace=trace))
     page.keyboard.press("End")
-    eyes.until("/83,456,7/.test(document.querySelector('.table tbody').textContent)")
-    assert read_column(page, "value") == ["83,456,793"] * 3
+    eyes.until("/834567/.test(document.querySelector('.table tbody').textContent)")
+    assert read_column(page, "value") == ["83456793"] * 3
     assert read_column(page, "own")[0] == own
 
 
@@ -125,7 +125,7 @@ def keep(config):
 @pytest.mark.parametrize(
     "texts",
     [
-        {1714.25: "1,714", 10000.0: "10,000", -6.765e-13: "0", 0.5: "0.5"},
+        {1714.25: "1714", 10000.0: "10000", -6.765e-13: "0", 0.5: "0.5"},
         {6.765e-13: "6.765e-13", 2e-12: "2e-12"},  # these are no noise, because all are small
         {1e18: "1e18", 3.0: "3", 0.002: "0.002"},  # nor are these, beside one that diverges
     ],
@@ -135,9 +135,25 @@ def test_nodes_and_tables_write_numbers_alike(texts, trace, page, show):
     show(vicinal.run(nx.path_graph(inputs), keep, private=inputs, lockstep=True, trace=trace, plot=False))
     expected = list(texts.values())
     assert set(expected) <= set(page.evaluate("document.querySelector('#graph canvas').texts"))
-    assert read_column(page, "x") == [text.replace("1,714", "1,714.3") for text in expected]  # it has room
+    assert read_column(page, "x") == [text.replace("1714", "1714.3") for text in expected]  # it has room
     if trace:
         assert page.locator(".states td").all_inner_texts() == expected
+
+
+def announce_port(config):
+    for year in (2027, 2028):
+        yield vicinal.Say(1, record={"port": config.private, "year": year})
+
+
+@pytest.mark.parametrize("trace", [False, True])
+def test_years_and_ports_have_no_commas(trace, page, show):
+    ports = {0: 8080, 1: 51820}
+    show(vicinal.run([(0, 1)], announce_port, private=ports, lockstep=True, trace=trace, plot=False))
+    assert {"8080", "51820"} <= set(page.evaluate("document.querySelector('#graph canvas').texts"))
+    assert read_column(page, "port") == ["8080", "51820"]
+    if trace:
+        assert page.locator(".states td").all_inner_texts() == ["8080", "2027", "51820", "2027"]
+        assert "year = 2028 (was 2027)" in page.inner_text(".log")
 
 
 @pytest.mark.parametrize("limit", [1247, 1247.125, 12345678])

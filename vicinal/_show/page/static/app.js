@@ -8,7 +8,7 @@ import { showDiagram } from "./diagram.js";
 import { Graph, gradient } from "./graph.js";
 import { Network } from "./network.js";
 import { offerNextRun } from "./next-run.js";
-import { formatCount, formatLoad, formatNumber, largestSize } from "./numbers.js";
+import { formatCount, formatLoad, formatNumber, formatValue, largestSize } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
 import { Readings } from "./readings.js";
 import { addressOf, belongToRun, linkToPage, request } from "./requests.js";
@@ -533,9 +533,9 @@ class Page {
       return mark;
     };
     const colours = new Map(own.map((colour, i) => [values[i], colour]).filter(([, colour]) => colour));
-    const parts = [...colours].sort(([a], [b]) => a - b).map(([value, colour]) => span(swatch(colour, "own"), formatNumber(value)));
+    const parts = [...colours].sort(([a], [b]) => a - b).map(([value, colour]) => span(swatch(colour, "own"), formatValue(value)));
     if (values.some((value, i) => Number.isFinite(value) && !own[i])) {
-      const end = (value) => (log ? formatNumber(10 ** value, { digits: 2 }) : formatNumber(value, { digits: this.data.digitsOf(name, 5), beside: high - low }));
+      const end = (value) => (log ? formatValue(10 ** value, { digits: 2 }) : formatValue(value, { digits: this.data.digitsOf(name, 5), beside: high - low }));
       parts.push(span(`${end(low)} or less`, swatch(gradient(diverging), "scale"), `${end(high)} or more`));
     }
     parts[0]?.prepend(`${titleOf(name)} `);

@@ -1,7 +1,7 @@
 // The run's measurements as received from the server, divided into frames. A frame covers one or more
 // consecutive rounds and has one value per agent and series.
 
-import { FLOAT32_DIGITS, formatNumber } from "./numbers.js";
+import { FLOAT32_DIGITS, formatValue } from "./numbers.js";
 import { countDigits } from "./shorten.js";
 
 const decode = (text) => new Float32Array(Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0)).buffer);
@@ -307,7 +307,7 @@ export function verbOf(name, way) {
 
 // Return a measurement as a text like those of a trace, with the digits that it has, or "" if there is none.
 export function writeMeasurement(value) {
-  return Number.isNaN(value) ? "" : formatNumber(value, { digits: FLOAT32_DIGITS, isGrouped: false });
+  return Number.isNaN(value) ? "" : formatValue(value, { digits: FLOAT32_DIGITS });
 }
 
 // Call `redraw` whenever a box changes its size. An observer alone would come too late for a printer.

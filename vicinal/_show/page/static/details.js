@@ -1,7 +1,7 @@
 // The details panel: the neighbours and measurements of the selected agent, edge or link in the current round.
 
 import { nameOf, titleOf, verbOf, wayOf } from "./data.js";
-import { formatCount, formatLoad, formatNumber } from "./numbers.js";
+import { formatCount, formatLoad, formatValue } from "./numbers.js";
 import { fillBox } from "./overflow.js";
 import { writeReading } from "./readings.js";
 import { STATES } from "./states.js";
@@ -140,7 +140,7 @@ export class Details {
       row.append(first, ...names.map((name, k) => element("td", writeReading(readings[k][i], (value) => {
         const verb = verbOf(name, wayOf(name, value, this.givers.has(i)));
         const style = { ...styles[k], isExact: readings[k][i].isExact };
-        return verb ? `${verb} ${formatNumber(Math.abs(value), style)}` : formatNumber(value, style);
+        return verb ? `${verb} ${formatValue(Math.abs(value), style)}` : formatValue(value, style);
       }))));
       for (const cell of row.cells) cell.classList.toggle("phrase", cell.textContent.includes(" ")); // a number alone never wraps
     }

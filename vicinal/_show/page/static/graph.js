@@ -2,7 +2,7 @@
 
 import { nameOf, colour, onResize, titleOf, verbOf, wayOf } from "./data.js";
 import { drawAbsentEdges, drawCuts, drawMessageArrows, drawName, drawSign, drawValue, drawWeightsAndCaptions, placeNames, shortenValues } from "./marks.js";
-import { formatNumber } from "./numbers.js";
+import { formatValue } from "./numbers.js";
 import { drawPointers } from "./pointers.js";
 import { STATES } from "./states.js";
 
@@ -354,7 +354,7 @@ export class Graph {
     const about = [nameOf(this.run, i), this.run.labels[name] ?? this.run.roles[name], STATES[this.states[i]].title].filter(Boolean);
     const verb = verbOf(this.sizedBy ?? "", this.way(i));
     const style = { digits: Math.max(4, this.digits), beside: this.beside };
-    const size = verb ? `${verb} ${formatNumber(Math.abs(this.values[i]), style)}` : formatNumber(this.values[i], style);
+    const size = verb ? `${verb} ${formatValue(Math.abs(this.values[i]), style)}` : formatValue(this.values[i], style);
     const value = this.sizedBy ? `${titleOf(this.sizedBy)}: ${size}` : this.texts[i];
     this.tip.textContent = value && !STATES[this.states[i]].sign ? `${about.join("  ")}\n${value}` : about.join("  ");
     this.tip.style.left = `${Math.max(0, Math.min(x + 14, this.width - 150))}px`;

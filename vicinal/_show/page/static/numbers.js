@@ -11,15 +11,15 @@ const NOISE_PART = 1e-10;
 const MAX_NOISE = 1e-9;
 
 /**
- * Write a number. Without an exponent, it has all the digits before its point.
+ * Write a value of an agent. Without an exponent, it has all the digits before its point. It may be a year, a port
+ * or an id, so it has no commas.
  * @param {number | null | undefined} value
  * @param {object} style
  * @param {number} [style.digits] the significant digits to which a fraction is rounded
  * @param {number} [style.beside] the size of the values that it stands beside, among which rounding noise is 0
  * @param {boolean} [style.isExact] whether it has never been rounded to float32, which keeps only seven digits
- * @param {boolean} [style.isGrouped] whether commas separate its thousands
  */
-export function formatNumber(value, { digits = 4, beside = 0, isExact = false, isGrouped = true } = {}) {
+export function formatValue(value, { digits = 4, beside = 0, isExact = false } = {}) {
   if (value === null || value === undefined || Number.isNaN(value)) return "–";
   const size = Math.abs(value);
   if (size === Infinity) return value > 0 ? "∞" : "-∞";
@@ -28,8 +28,15 @@ export function formatNumber(value, { digits = 4, beside = 0, isExact = false, i
   const isPlain = (size >= SMALLEST_PLAIN && size < 10 ** knownDigits) || (isExact && Number.isSafeInteger(value));
   if (!isPlain) return Number(value.toPrecision(digits)).toExponential().replace("e+", "e");
   const wholeDigits = String(Math.trunc(size)).length;
-  const text = String(Number(value.toPrecision(Math.max(digits, wholeDigits))));
-  return isGrouped ? text.replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ",")) : text;
+  return String(Number(value.toPrecision(Math.max(digits, wholeDigits))));
+}
+
+/**
+ * Write a number that is known to be a quantity, with commas between its thousands.
+ * @type {typeof formatValue}
+ */
+export function formatNumber(value, style) {
+  return formatValue(value, style).replace(/\d+/, (whole) => whole.replace(/\B(?=(\d{3})+$)/g, ","));
 }
 
 /**

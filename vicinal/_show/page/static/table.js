@@ -1,7 +1,7 @@
 // The agent table, with sorting, search and paging. Private columns are loaded only on request.
 
 import { nameOf, titleOf } from "./data.js";
-import { formatNumber } from "./numbers.js";
+import { formatValue } from "./numbers.js";
 import { writeReading } from "./readings.js";
 import { STATES } from "./states.js";
 
@@ -144,7 +144,7 @@ export class Table {
       const cell = row.cells[k];
       const reading = column.text || column.key === "degree" ? undefined : this.values.get(column.key)?.[i];
       const style = { ...this.styles.get(column.key), isExact: reading?.isExact };
-      const text = reading ? writeReading(reading, (value) => formatNumber(value, style)) : shown(this.value(i, column));
+      const text = reading ? writeReading(reading, (value) => formatValue(value, style)) : shown(this.value(i, column));
       if (column.key === "state") {
         const look = STATES[this.states[i]];
         cell.firstChild.style.borderColor = `var(--${look.variable})`;
@@ -165,7 +165,7 @@ function ownColumns(own) {
 
 // Write a cell that holds no measurement.
 function shown(value) {
-  if (typeof value === "number") return formatNumber(value, { digits: DIGITS, isExact: true });
+  if (typeof value === "number") return formatValue(value, { digits: DIGITS, isExact: true });
   if (Array.isArray(value)) return value.map((entry) => shown(entry)).join("  ");
   if (value !== null && typeof value === "object") return Object.entries(value).map(([k, v]) => `${k} ${shown(v)}`).join(", ");
   return value === undefined || value === null ? "–" : String(value);

@@ -1,6 +1,6 @@
 // The texts of values and messages, which arrive in Python's notation.
 
-import { formatNumber } from "./numbers.js";
+import { formatValue } from "./numbers.js";
 import { clip, countDigitsWithin, shortenApart } from "./shorten.js";
 
 const MAX_CAPTION = 16; // characters
@@ -12,19 +12,19 @@ const STRING_OR_KEY = new RegExp(`(?:${STRING})(: )?`, "g");
 
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 
-// Round the decimals in a text to some significant digits. Strings within it stay as they are, and so do its commas.
+// Round the decimals in a text to some significant digits. Strings within it stay as they are.
 function roundFloats(text, digits) {
   return text.replace(STRING_OR_FLOAT, (token) => {
     if (token === "inf") return "∞";
     if (token === "nan") return "NaN";
     if (!/^\d/.test(token)) return token;
-    return formatNumber(Number(token), { digits, isExact: true, isGrouped: false });
+    return formatValue(Number(token), { digits, isExact: true });
   });
 }
 
 // Shorten a value for display. A number stands `beside` others of that size.
 export function shortText(text, digits = 4, beside = 0) {
-  if (NUMBER.test(text)) return formatNumber(Number(text), { digits, beside, isExact: !text.includes("e") });
+  if (NUMBER.test(text)) return formatValue(Number(text), { digits, beside, isExact: !text.includes("e") });
   return /^'[^']+'$/.test(text) ? text.slice(1, -1) : roundFloats(text, digits);
 }
 
