@@ -177,6 +177,8 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
     """
     from vicinal._results.record.run_files.directory import read_meta
 
+    if (path / "sweep.json").is_file() and resolve_newest_run(path) == path:
+        raise UserError(f"{path}: holds a sweep, but the page shows runs; try vicinal plot")
     if listed and path.is_dir() and not (path / "meta.json").exists():
         return True  # even if it has no run yet
     read_meta(resolve_newest_run(path))

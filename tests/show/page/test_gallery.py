@@ -13,6 +13,7 @@ import vicinal
 from tests.show.page.followed_runs import read_event_data, write_failure
 from tests.show.page.test_frames import add
 from tests.show.page.test_server import ask, serving
+from vicinal._cli.entry_point import main
 from vicinal._results.record.run_files.directory import mark_run_ended, mark_run_live
 from vicinal._show.page import event_stream, gallery, run_follower
 from vicinal._show.page.frames import ConvergenceTarget, FrameBuffer
@@ -259,3 +260,11 @@ def test_an_empty_list_fills_and_shows_a_failed_runs_reason_and_curve(tmp_path, 
     assert page.evaluate("window.ends") == [2**-3]
     assert "largest |level|" in page.inner_text("#keys")
     assert eyes.complaints == []
+
+
+def test_a_sweep_is_not_listed_as_a_folder_without_runs(tmp_path, capsys):
+    sweep = tmp_path / "sweep"
+    vicinal.sweep("summary-tree-31", grid={"topology.agents": [3]}, seeds=[0], lockstep=True, out=sweep)
+    assert main(["page", str(sweep), "--list"]) == 2
+    assert "holds a sweep, but the page shows runs; try vicinal plot" in capsys.readouterr().err
+    assert main(["plot", str(sweep)]) == 0
