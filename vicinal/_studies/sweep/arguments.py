@@ -25,7 +25,7 @@ from vicinal._studies.sweep.planning.source import InlineScenario, SweepSource, 
 from vicinal.errors import UserError
 from vicinal.node._arrays.references import list_files
 from vicinal.node._values.typed_json import pack_input
-from vicinal.topologies import ScenarioError
+from vicinal.topologies import LoadedScenario, ScenarioError
 from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies._loading.user_objects import is_local_function
 from vicinal.topologies._python_api import from_python
@@ -302,9 +302,17 @@ def combine_agents(alternatives: Mapping[str | None, SweepArguments]) -> SweepAr
 
 
 def read_for_one_scenario(
-    source: Any, arguments: Mapping[str, Any], named: NamedGrid, warn: Callable[[str], None]
+    source: Any,
+    arguments: Mapping[str, Any],
+    named: NamedGrid,
+    warn: Callable[[str], None],
+    seed: int | None = None,
 ) -> SweepArguments:
-    """Build the scenario of one graph and one agent, to which the values of ``named`` will be applied."""
+    """Build the scenario of one graph and one agent, to which the values of ``named`` will be applied.
+
+    Args:
+        seed: that of a run which sets no further value, and so need not resolve the scenario again.
+    """
     problem = {name: x for name, x in arguments.items() if x is not None or name in DRAWN_ARGUMENTS}
     overrides = problem.pop("overrides", ())
     known = [*from_python.PROBLEM_ARGUMENTS, "seeds", "grid", "metrics"]
@@ -318,6 +326,8 @@ def read_for_one_scenario(
     if "utilities" in problem:
         problem["utilities"], overrides = apply_table_overrides(problem["utilities"], overrides)
     given = ArrayArguments(source, overrides, problem, named.values).with_references()
+    if seed is not None:
+        given = replace(given, problem={**given.problem, "seed": seed})
     settings = _format_overrides(given.overrides)
     grid = {key: _list_axis(key, values) for key, values in given.grid.items()}
     literal_texts = _list_literal_texts(given.overrides, grid)
@@ -417,7 +427,18 @@ def _make_picklable_source(
     folders = loaded.code_folders
     text = json.dumps(from_python.explicit_settings(loaded.spec))
     arrays = {**loaded.array_files, **arrays}
-    return InlineScenario(loaded.path, text, folders, arrays, runs_mechanism=not given.runs_users_function)
+    resolved = loaded if "seed" in given.problem and _is_ready_for_run(loaded) else None
+    return InlineScenario(
+        loaded.path, text, folders, arrays, runs_mechanism=not given.runs_users_function, resolved=resolved
+    )
+
+
+def _is_ready_for_run(loaded: LoadedScenario) -> bool:
+    """Return whether a scenario has nothing that a sweep's run must lack: the notices of its arguments,
+    which a row stores apart, ``[notices]``, or a function ``expected`` that its text does not name.
+    """
+    keeps_function = loaded._expected is not None and loaded._expected.takes_graph
+    return not (loaded.notes or "notices" in loaded.spec.model_fields_set or keeps_function)
 
 
 def _inline_graph_file(

@@ -22,6 +22,7 @@ from vicinal.topologies._loading.validation_errors import fields_by_key, list_se
 from vicinal.topologies._sections.override_notices import read_spelled_value
 from vicinal.topologies._sections.overrides import GridOverride, parse_toml_value
 from vicinal.topologies.model import Scenario
+from vicinal.topologies.scenario import repeat_dependent_checks
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -108,6 +109,9 @@ def load_cell_scenario(
     values = quote_literal_texts(cell.overrides, literal_texts)
     source = select_scenario(source, cell)
     if isinstance(source, InlineScenario):
+        if source.resolved is not None and source.resolved.spec.seed == cell.seed:
+            repeat_dependent_checks(source.resolved)
+            return source.resolved
         values = tuple(value for value in values if value.partition("=")[0] not in source.applied_keys)
     runs_mechanism = isinstance(source, InlineScenario) and source.runs_mechanism
     settings = []

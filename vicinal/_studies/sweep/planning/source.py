@@ -36,6 +36,7 @@ class InlineScenario:
         applied_keys: the keys of the grid whose values this scenario has already.
         metrics: the ``__main__:name`` of ``compute_own_metrics``, with the user's function bound to it.
         settings: for a drawn graph, the overrides as they were then, with quotes around literal texts.
+        resolved: the scenario of the run with its seed, if reading the arguments has yielded that already.
     """
 
     path: Path
@@ -48,6 +49,7 @@ class InlineScenario:
     applied_keys: frozenset[str] = frozenset()
     metrics: str | None = None
     settings: tuple[str, ...] = ()
+    resolved: LoadedScenario | None = field(default=None, compare=False, repr=False)
 
     def select(self, agent: str | None) -> InlineScenario:
         """Return the scenario for a value of the grid's key ``agent``."""

@@ -52,8 +52,14 @@ class DrawnProblem:
     keeps_rules: bool = False
 
     @collect_garbage_rarely()
-    def load(self, agent: str | None) -> tuple[SweepArguments, LoadedDraw]:
-        """Build the scenario of one agent. Raise ``ScenarioError``, naming the graph, if it is invalid."""
+    def load(self, agent: str | None, seed: int | None = None) -> tuple[SweepArguments, LoadedDraw]:
+        """Build the scenario of one agent. Raise ``ScenarioError``, naming the graph, if it is invalid.
+
+        Args:
+            seed: that of the run which is due. It gets this scenario, unless the grid changes it further.
+        """
+        if not self.grid.keys() <= self.applied_keys:
+            seed = None
         notices: list[str] = []
         # With an argument, a scenario's file is read now.
         problem = insert_agent(
@@ -61,7 +67,7 @@ class DrawnProblem:
         )
         metrics = assign_import_path(problem.pop("metrics")) if "metrics" in problem else None
         try:
-            given = read_for_one_scenario(self.graph, problem, NamedGrid(self.grid), notices.append)
+            given = read_for_one_scenario(self.graph, problem, NamedGrid(self.grid), notices.append, seed)
         except InputChanged:
             raise
         except ScenarioError as error:
@@ -133,7 +139,7 @@ class DrawLoader:
             if agent not in self._loaded:
                 assert draw.packed is not None
                 with use_snapshot(plan.inputs):
-                    self._loaded[agent] = pickle.loads(draw.packed).load(agent)[1]
+                    self._loaded[agent] = pickle.loads(draw.packed).load(agent, cell.seed)[1]
             scenario, entries = self._loaded[agent]
             own_plan = replace(plan, source=scenario, overrides=scenario.settings, metrics=scenario.metrics)
             yield own_plan, entries
