@@ -8,6 +8,7 @@ import pytest
 from tests.harness.network import parts_of
 from tests.node.process.memory_broker import RunningHost, configs_of, count_rounds
 from tests.node.process.virtual_time import in_virtual_time
+from vicinal._results.record.recording.recorder_task import FLUSH_EVERY
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner._launch.hosts.host_groups import VECTORISED_FACTORY
@@ -130,3 +131,18 @@ async def test_members_that_a_departure_separates_are_each_recorded_once(broker)
     assert [group.results()[name]["neighbours"] for name in "ab"] == [(), ("c",)]
     for name, report in group.results().items():
         assert [k for epoch, _, k in rows_of(broker, name) if epoch == report["epoch"]] == [0, 1, 2]
+
+
+@in_virtual_time
+async def test_the_rows_of_a_large_group_are_due_on_the_disk_within_a_second(broker):
+    members = [f"m{k}" for k in range(400)]
+    rules = {"mechanism": "protocol", "function": f"{count_rounds.__module__}:count_rounds"}
+    configs = configs_of([(member, "hub") for member in members], rules, _is_user_protocol=True)
+    for host, agents, homes in (
+        ("many", members, {"hub": "one"}),
+        ("one", ["hub"], dict.fromkeys(members, "many")),
+    ):
+        party = {"host": host, "homes": homes, "hosts": 2, "block": VECTORISED_FACTORY}
+        RunningHost(agents, configs, party=party, recorded=True)
+    await asyncio.sleep(1 - FLUSH_EVERY)
+    assert {len(rows_of(broker, member)) for member in members} == {3}
