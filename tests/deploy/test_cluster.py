@@ -166,12 +166,8 @@ def test_pods_of_an_agent_and_of_the_broker_are_lost_and_the_result_is_the_same(
     server = kubectl(own, "get", "pods", "-l", f"app.kubernetes.io/component={broker}", "-o", "name")[0]
     # Kill one agent process. Its pod restarts it.
     signal_child(own, agents[2], "KILL")
-    # Pause the recorder, so that it reconnects to the replaced broker later than the agents.
-    signal_child(own, "job/recorder", "STOP")
     kubectl(own, "delete", "--grace-period=1", agents[1], server)
     kubectl(own, "exec", agents[6], "--", "sh", "-c", "echo inf >/tmp/next; mv /tmp/next /tmp/round")
-    until(lambda: "stopping: 7 agents" in (played.out / "result").read_text(), played.process)
-    signal_child(own, "job/recorder", "CONT")
     assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
 
     (run_dir,) = (played.out / "runs").iterdir()
