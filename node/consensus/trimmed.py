@@ -6,6 +6,7 @@ from collections.abc import Generator, Iterable, Mapping, Sequence
 from vicinal.node._values.node_order import sort_nodes
 from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
 from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol._stepping.changed_diameter import require_diameter_bound
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
 
@@ -39,6 +40,7 @@ def verify_minimum_degree(
     Raises:
         NotRobust: naming the agent of smallest degree, with ties broken by id.
     """
+    require_diameter_bound("verify_minimum_degree", rounds)
     smallest = (len(neighbours), me)
     for _ in range(rounds):
         heard = yield Say(smallest, kind="trimmed-degrees", accepts=_DEGREE)

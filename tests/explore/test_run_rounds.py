@@ -18,6 +18,7 @@ from vicinal.mechanisms import survey, until_all_return
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.consensus.spanning_tree import tree_sum
+from vicinal.node.consensus.trimmed import verify_minimum_degree
 
 RING = nx.cycle_graph(4)
 NUMBERS = {0: 12.0, 1: 3.0, 2: 8.0, 3: 5.0}
@@ -357,7 +358,11 @@ def wait_for_all(config):
     return (yield from until_all_return(give_and_leave(config), diameter=3))
 
 
-@pytest.mark.parametrize("function", [wait_for_largest, collect_all, wait_for_all])
+def verify_degrees(config):
+    yield from verify_minimum_degree(config.agent, config.neighbours, 0, 3)
+
+
+@pytest.mark.parametrize("function", [wait_for_largest, collect_all, wait_for_all, verify_degrees])
 def test_a_helper_trusts_a_given_diameter_only_while_nobody_is_left_out(function):
     ring, private = nx.cycle_graph(6), dict(enumerate([9.0, 1.0, 2.0, 3.0, 4.0, 5.0]))
     agent = call_once(function, patience=1)
@@ -450,6 +455,26 @@ def test_what_a_run_refuses_in_a_round_is_an_error_and_no_timeout(function, text
         simulate(call_once(function))
 
 
+def test_a_function_that_wants_a_world_is_told_to_read_its_input():
+    def from_world(config):
+        return (yield Say(config.world.reading)).broadcasts
+
+    def from_input(config):
+        return (yield Say(config.private)).broadcasts
+
+    with pytest.raises(vicinal.Failure, match=r"Under run_rounds, .* put the reading into node\.private"):
+        simulate(call_once(from_world))
+    assert simulate(call_once(from_input))[0] == {1: 3.0, 3: 5.0}
+
+
+@pytest.mark.parametrize("rules", [{"masked_sums": {}}, {"mechanism": "protocol", "world": "flat"}])
+def test_no_key_in_the_rules_of_a_simulation_has_a_meaning_of_its_own(rules):
+    async def agent(node):
+        return dict(node.rules)
+
+    assert simulate(agent, rules=rules) == dict.fromkeys(RING, rules)
+
+
 def with_attributes(**attributes):
     async def agent(node):
         vars(node).update(attributes)
@@ -463,7 +488,7 @@ def with_attributes(**attributes):
     [
         (call_once("private-goods"), {}, "use vicinal.join"),
         (call_once(live_average), {}, "expected a plain `def`"),
-        (with_attributes(rules={"masked_sums": {}}), {}, "masked_sums"),
+        (call_once(average), {"rules": {"masked_sums": {}}}, "whose keys only vicinal.run hands out"),
         (with_attributes(rules={"x": object()}), {}, "node.rules"),
         (with_attributes(parse=float), {}, "node.parse"),
         (call_once(average), {"graph": nx.cycle_graph(4, nx.DiGraph)}, "expected an undirected graph"),

@@ -31,5 +31,7 @@ def configure_unlinked_agents(
     """Return each agent's configuration by id, without neighbours. ``private`` is keyed by node or by id."""
     inputs = {i: private.get(node, private.get(i, {})) for node, i in ids.items()}
     copies = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
-    game = Game(dict(rules), {i: {} for i in inputs}, nx.empty_graph(list(inputs), nx.DiGraph))
-    return {i: replace(config, private=copies[i]) for i, config in game.parts(RUN).items()}
+    # These rules are the user's own, so no key of theirs may turn on a feature of `Game`.
+    game = Game({}, {i: {} for i in inputs}, nx.empty_graph(list(inputs), nx.DiGraph))
+    rules = dict(rules)
+    return {i: replace(config, rules=rules, private=copies[i]) for i, config in game.parts(RUN).items()}

@@ -48,6 +48,9 @@ async def run_rounds(
     neighbour is left out with a warning if there is a ``patience``. But an agent that hears nobody else
     raises ``TimeoutError``, since it may itself be the odd one.
 
+    To compute several quantities, put them all into ``node.private`` of one call. Calls that take turns can
+    get out of step after a restart, and one agent's first call then meets another's second.
+
     ``config.seed`` is not a scenario's seed, but the number of the interval: its start divided by ``every``.
     ``config.random`` draws as in ``vicinal.run`` with that seed. So all agents share a new seed in each call,
     and anybody can predict their draws. ``config.absent`` has the neighbours that were left out, and a
