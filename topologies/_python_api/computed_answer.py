@@ -1,4 +1,9 @@
-"""Put the answer of an ``expected`` function into a scenario whose inputs have been loaded."""
+"""Put the answer of an ``expected`` function into a scenario whose inputs have been loaded.
+
+The *answer* is what the agents should return, and a run is judged against it. In Python, the user may give
+``expected`` as a function that computes it from the agents' inputs. A scenario is plain data, and its inputs
+are known only once it is loaded. So it is first loaded with a placeholder, which the answer then replaces.
+"""
 
 import json
 from collections.abc import Callable
@@ -24,9 +29,15 @@ PENDING_ANSWER = 0
 def with_computed_answer(
     loaded: LoadedScenario, function: Callable[..., object], *, takes_graph: bool
 ) -> LoadedScenario:
-    """Return the scenario with the function's answer in place of ``PENDING_ANSWER``. In this process, it
-    keeps the function too, for the case that agents depart.
+    """Return the scenario with the function's answer in place of ``PENDING_ANSWER``.
 
+    If agents in rounds *depart*, that is, leave for good, the others start again, and the right answer is
+    that of their inputs alone. For this case the result also holds the function, but only in this process.
+
+    Args:
+        loaded: the scenario, with the placeholder.
+        function: the user's ``expected``.
+        takes_graph: whether the function gets the graph too.
     Raises:
         ScenarioError: if the function fails, or its answer cannot be expected of these agents.
     """

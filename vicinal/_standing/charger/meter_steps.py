@@ -1,4 +1,10 @@
-"""What a charger's meter has shown between two readings."""
+"""What a charger's meter has shown between two readings.
+
+A *reading* is one report of the meter. It may give the present power, and the *register*: the meter's running
+total of energy. A reading or its power is *live* if it describes the present, unlike one that the charger has
+stored while offline and delivers late. A *step* is the change from one reading to the next. A *jump* is a
+change of the register that charging cannot explain, as after a reset of the meter.
+"""
 
 from dataclasses import dataclass
 
@@ -33,7 +39,8 @@ class RegisterStep:
         start, end: the Unix times at which the latest accepted value had arrived, before and after this
             reading.
         is_accepted: whether the value is believed. An old value and an unconfirmed jump are not.
-        is_unbroken: whether the reading is live, and closely follows both a live power and an accepted value.
+        is_unbroken: whether the agent has watched the meter without a gap: the reading is live, and closely
+            follows both a live power and an accepted value.
         jump: describes a jump of the register, which makes ``kwh`` uncertain.
     """
 

@@ -1,4 +1,9 @@
-"""The record and the costs of a run without a directory, such as one of a sweep."""
+"""The record and the costs of a run without a directory, such as one of a sweep.
+
+The *record* is the table of the values that agents have recorded, with a row for each agent, round and name.
+The *recorder* collects these rows. Whenever its buffer is full, it writes them to a numbered Parquet file,
+which is called a *chunk*.
+"""
 
 import tempfile
 from collections.abc import Iterator
@@ -22,11 +27,14 @@ class TemporaryRecord:
     """What a run has recorded. It stays in memory, unless there are more rows than the recorder buffers.
 
     Attributes:
-        folder: has the chunks of a longer record, and the start of virtual time.
-        targets: what the recorder needs for long estimates, if the run may have any.
+        folder: a temporary stand-in for the run directory. It has the chunks of a longer record, and the
+            time at which a run in virtual time began, from which figures count their seconds.
+        targets: the expected answer, if agents may record an ``estimate`` that is too long to keep. The
+            recorder keeps only the error of such an estimate.
         rows: the sorted record, if it never went to ``folder``.
         costs: what all agents together sent in each round, if they run a protocol function.
-        step_lengths: those of its world, as far as the run has come.
+        step_lengths: if the run has a world (the user's function from actions to readings), how many rounds
+            the agents have taken between its steps so far.
     """
 
     folder: Path
@@ -37,7 +45,7 @@ class TemporaryRecord:
     _sample: Record | None = field(default=None, init=False)  # of the rows in ``folder``
 
     def read_rows(self) -> Record:
-        """Return the record of a run that has ended or failed, as ``read_downsampled_record`` does."""
+        """Return the record of a run that has ended or failed. Of a very long one, return only a sample."""
         if self.rows is not None:
             return self.rows
         if self._sample is None:

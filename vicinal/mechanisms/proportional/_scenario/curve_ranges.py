@@ -1,4 +1,10 @@
-"""Prepare a user's valuation or cost for the amounts that its player can trade."""
+"""Prepare a user's valuation or cost for the amounts that its player can trade.
+
+A *curve* is a buyer's valuation or a seller's cost, as a function of the amount. Its ``parameters`` are the
+dict that describes it in the scenario, which the functions here change in place. Its *range* is the amounts
+from 0 to the most that its player can trade. A user's function gives only values, so its slopes come from a
+*fit*: a smooth approximation of those values over the range.
+"""
 
 import math
 from collections.abc import Mapping
@@ -27,7 +33,12 @@ def add_constant(cost: Any) -> None:
 
 
 def add_range(parameters: Any, most: float, *, buys: bool) -> None:
-    """Write the most that a player can trade into its utility, and raise ``ValueError`` if it is unfit."""
+    """Write the most that a player can trade into the parameters of its curve.
+
+    Raises:
+        ValueError: if the curve falls in that range, a valuation is negative, or a user's function is not
+            concave (for a buyer) or convex (for a seller).
+    """
     parameters[MOST] = most
     try:
         _validate_range(parameters, buys=buys)
@@ -37,7 +48,9 @@ def add_range(parameters: Any, most: float, *, buys: bool) -> None:
 
 
 def refine_fit(parameters: Any) -> bool:
-    """Give a user's function a finer fit next to 0, and return whether it has a valid one."""
+    """Fit a user's function again, more accurately next to the amount 0. Return whether that has given a
+    new and valid curve; otherwise the parameters stay as they are.
+    """
     from vicinal.node.utilities._function import find_finest_range
 
     if not is_fitted(parameters) or FIRST_RANGE in parameters:
