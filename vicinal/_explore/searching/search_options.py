@@ -39,19 +39,20 @@ def build_search_options(
     setup: Setup,
     ids: Mapping[Hashable, str],
     *,
-    steps: int,
-    without: Collection[str],
-    quiet: float | None,
-    drift: float,
-    hold: bool | None,
-    minority: Collection[Hashable],
-    sometimes: Iterable[Condition],
-    spare: Collection[Hashable],
-    stall: bool | None,
-    short_reads: bool | None,
+    steps: int = DEFAULT_STEPS,
+    without: Collection[str] = (),
+    quiet: float | None = None,
+    drift: float = 0.0,
+    hold: bool | None = None,
+    minority: Collection[Hashable] = (),
+    sometimes: Iterable[Condition] = (),
+    spare: Collection[Hashable] = (),
+    stall: bool | None = None,
+    short_reads: bool | None = None,
 ) -> SearchOptions:
     """Check the arguments of ``explore``. ``ids`` gives the agent id of each node of the graph.
 
+    The defaults are those of ``explore``, so the command line passes only the options that it has.
     For ``hold``, ``stall`` and ``short_reads``, None means on, unless ``without`` or the setup rules it out.
 
     Raises:
