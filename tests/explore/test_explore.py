@@ -167,7 +167,7 @@ def test_messages_that_multiply_do_not_stall_the_search(caplog):
         async for sender, _ in node:
             node.send(sender, 0)
 
-    tried = explore(PAIR, echo, steps=20_000, duration=3, without=["loss", "delay", "crash", "pause"])
+    tried = explore(PAIR, echo, steps=10_000, duration=3, without=["loss", "delay", "crash", "pause"])
     assert tried.abandoned == 1
     assert "have no verdict" in str(tried)
     assert "not checked: explore made fewer than 10 runs" in caplog.text

@@ -2,6 +2,7 @@
 
 import functools
 import itertools
+import math
 import random
 
 import pytest
@@ -50,7 +51,7 @@ def draw_plans(planner, count=60, kinds=KINDS):
 
 @functools.cache
 def draw_many_plans():
-    return draw_plans(create_planner(drift=0.1), 400)
+    return draw_plans(create_planner(drift=0.1, early_share=0.8), 400)
 
 
 def name_faults(plan):
@@ -154,6 +155,7 @@ def test_drift_a_late_begin_and_an_early_end_apply_to_some_plans():
     plans = draw_many_plans()
     assert {plan.faults.drift for plan in plans} == {0, 0.1}
     assert {plan.begin > 0 for plan in plans} == {False, True}
+    assert 0.7 < sum(plan.patience < math.inf for plan in plans) / len(plans) < 0.9
     for plan in plans[:20]:
         assert name_faults(plan.without_faults()) == name_faults(plan) & {"drift"}
 

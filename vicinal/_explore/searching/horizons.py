@@ -4,6 +4,9 @@ A run has about the same number of faults however long it is, and their lengths 
 ``duration`` alone would give few runs, with outages far longer than the protocol's timeouts. Instead, each
 run has a *horizon* by which its faults are over: the start of the quiet period, a third of that time, a
 ninth, and so on. Most runs end soon after their faults. The whole ones show a bug that takes long to appear.
+
+A short ``duration`` is not divided. It has been chosen to suit the protocol's timeouts, and a third of it
+leaves no room for an outage that outlasts them. There, a fixed share of the runs ends early.
 """
 
 import bisect
@@ -12,13 +15,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal._explore.searching.fault_tables import draw_log_uniform
+from vicinal._explore.searching.plans import draw_patience
 from vicinal._explore.searching.search_options import checks_liveness
+from vicinal.node._async.linearizability import list_history_checks
 
 if TYPE_CHECKING:
     import random
 
     from vicinal._explore.setup import Setup
+
+_LONGEST_UNDIVIDED_DURATION = 10.0  # in seconds; the longest of the benchmarks' own durations
 
 # The numbers are arbitrary, but checked on ``benchmarks/planted_bugs.py`` and ``hard_bugs.py``.
 _RATIO = 3  # of one horizon to the next
@@ -59,7 +65,7 @@ class Horizon:
         """Return the seconds that the next run lasts after its faults."""
         if self.is_whole:
             return math.inf
-        return max(self.least_patience, draw_log_uniform(rng, min(0.4, self.until / 10), self.until / 3))
+        return max(self.least_patience, draw_patience(rng, self.until))
 
     def count_run(self, steps: int, patience: float, *, has_ended_too_soon: bool) -> None:
         """Add a run, and learn from it how long the agents take to recover."""
@@ -71,6 +77,22 @@ class Horizon:
             self.least_patience *= _PATIENCE_DECAY
 
 
+def is_divided(setup: Setup) -> bool:
+    """Return whether the duration is long enough for several horizons."""
+    return setup.duration > _LONGEST_UNDIVIDED_DURATION
+
+
+def choose_early_share(setup: Setup) -> float:
+    """Return the share of runs that may end soon after their last fault, if the duration is not divided.
+
+    They do not check liveness: in so short a run, waiting for it costs about as much as going to the end.
+    """
+    if not checks_liveness(setup):
+        return 0.9
+    checks_safety = setup.always or list_history_checks(setup.eventually)
+    return 0.75 if checks_safety else 0.0
+
+
 def list_horizons(setup: Setup, until: float, step_times: Sequence[float]) -> list[Horizon]:
     """Return the horizons of a search.
 
@@ -78,6 +100,9 @@ def list_horizons(setup: Setup, until: float, step_times: Sequence[float]) -> li
         until: the start of the quiet period.
         step_times: those of the run without faults.
     """
+    if not is_divided(setup):
+        return [Horizon(until, 1.0, len(step_times))]
+
     fewest = max(_FEWEST_STEPS, _FEWEST_STEPS_PER_AGENT * len(setup.configs))
     steps_by_time = {until: bisect.bisect(step_times, until)}
     time = until
