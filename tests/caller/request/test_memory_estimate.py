@@ -108,7 +108,7 @@ def test_the_record_grows_with_the_recorded_values_up_to_its_buffers():
 
     one_value = record(VIRTUAL, 1, 0)
     assert [record(VIRTUAL, 5, 7), record(VIRTUAL, 99, 7)] == [5 * 7 * one_value, 12 * 7 * one_value]
-    assert 0 < one_value < record(PROCESSES, 1, 0)
+    assert 0 < one_value == record(PROCESSES, 1, 0)
     assert record(VIRTUAL, 5, 10**8) == record(VIRTUAL, 5, 10**9)
     assert estimate(ExecutionMode("check", rows=GIB)).expected > 8 * GIB
 
