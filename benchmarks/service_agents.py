@@ -24,4 +24,4 @@ def average(config: Any) -> Any:
 
 async def average_on_node(node: Node) -> Any:
     """Run ``average`` once."""
-    return await run_rounds(node, average, every=node.rules["every"])
+    return await run_rounds(node, average, quantity="mean", every=node.rules["every"])

@@ -78,7 +78,7 @@ FUNCTIONS += [averages.metropolis, averages.ratio, averages.robust_ratio, averag
 def call_once(function, **options):
     async def agent(node):
         try:
-            return await run_rounds(node, function, **{"every": 10} | options)
+            return await run_rounds(node, function, **{"quantity": "x", "every": 10} | options)
         except TimeoutError as error:
             return f"timeout: {error}"
 
@@ -119,7 +119,7 @@ def serve(function, log, every, patience):
         while True:
             node.private = node.random.uniform(0, 100)
             with contextlib.suppress(TimeoutError):
-                value = await run_rounds(node, logged, every=every, patience=patience)
+                value = await run_rounds(node, logged, quantity="x", every=every, patience=patience)
                 log.append((int(node.time() // every), node.id, {"value": value[1]}))
 
     return agent
@@ -193,7 +193,7 @@ def test_explore_finds_no_fault_under_changing_inputs_restarts_and_permanent_cra
         while True:
             node.private = node.random.random()
             with contextlib.suppress(TimeoutError):
-                node.state["result"] = await run_rounds(node, tell_all, every=2, patience=0.5)
+                node.state["result"] = await run_rounds(node, tell_all, quantity="x", every=2, patience=0.5)
 
     def all_saw_one_graph_and_one_input_each(net):
         for number, known in (state["result"] for state in net.states.values() if state):
@@ -240,7 +240,7 @@ def test_a_timeout_says_whom_the_agent_waited_for_and_why():
     slow = {"latency": 0.1, **crash(3, at=10.45)}
     assert "in round 3 for 3, which has been silent for 8" in simulate(call_once(average), faults=slow)[0]
     slow["event"][0]["down"] = 1
-    assert "for 3, which waits for the next interval" in simulate(call_once(average), faults=slow)[0]
+    assert "for 3, which waits for a later interval" in simulate(call_once(average), faults=slow)[0]
     assert "needs more time than every=10" in simulate(call_once(average), faults={"latency": 2})[0]
 
 
@@ -253,11 +253,13 @@ def with_clock(offset, agent):
     return shifted
 
 
-async def keep_calling(node, function=exact_mean, every=10):
+async def keep_calling(node, function=exact_mean, every=10, quantity="x"):
     node.state["all"] = []
     while True:
         try:
-            node.state["all"] += [await run_rounds(node, function, every=every, patience=1)]
+            node.state["all"] += [
+                await run_rounds(node, function, quantity=quantity, every=every, patience=1)
+            ]
         except TimeoutError as error:
             node.state["all"] += [str(error)]
 
@@ -281,6 +283,7 @@ def test_a_neighbour_whose_clock_is_off_by_more_than_the_patience_still_takes_pa
         ({"offset": -13}, "has a clock that is about"),
         ({"offset": 3603}, "has a clock that is about"),
         ({"every": 7}, "has every="),
+        ({"quantity": "load"}, "'load'"),
         ({"function": smallest}, "smallest"),
         ({"rules": {"rounds": 7}}, "has other rules"),
     ],
@@ -289,7 +292,9 @@ def test_an_odd_agent_times_out_and_the_others_warn_and_go_on(difference, text, 
     async def agent(node):
         own = difference if node.id == 3 else {}
         node.rules = own.get("rules", node.rules)
-        await keep_calling(node, own.get("function", exact_mean), own.get("every", 10))
+        await keep_calling(
+            node, own.get("function", exact_mean), own.get("every", 10), own.get("quantity", "x")
+        )
 
     outcomes = list_outcomes(with_clock(difference.get("offset", 0), agent))
     assert outcomes[3]
@@ -385,7 +390,7 @@ def test_records_go_to_the_node():
     async def agent(node):
         recorded = {}
         node.record = lambda record=node.record, **numbers: (record(**numbers), recorded.update(numbers))
-        await run_rounds(node, measure, every=1)
+        await run_rounds(node, measure, quantity="x", every=1)
         return recorded
 
     assert simulate(agent)[0] == {"x.0": 1.0, "estimate": 12.0}
@@ -399,7 +404,7 @@ def test_the_function_gets_its_own_copy_of_the_input_at_the_start():
 
     async def agent(node):
         asyncio.get_running_loop().call_later(0.5, setattr, node, "private", np.array([7.0]))
-        return (await run_rounds(node, spend, every=1)).tolist(), node.private.tolist()
+        return (await run_rounds(node, spend, quantity="x", every=1)).tolist(), node.private.tolist()
 
     assert simulate(agent)[0] == ([8], [7])
 
@@ -478,7 +483,7 @@ def test_no_key_in_the_rules_of_a_simulation_has_a_meaning_of_its_own(rules):
 def with_attributes(**attributes):
     async def agent(node):
         vars(node).update(attributes)
-        await run_rounds(node, average, every=10)
+        await run_rounds(node, average, quantity="x", every=10)
 
     return agent
 
@@ -492,6 +497,9 @@ def with_attributes(**attributes):
         (with_attributes(rules={"x": object()}), {}, "node.rules"),
         (with_attributes(parse=float), {}, "node.parse"),
         (call_once(average), {"graph": nx.cycle_graph(4, nx.DiGraph)}, "expected an undirected graph"),
+        (call_once(average, quantity=None), {}, "quantity=None"),
+        (call_once(average, turns=["y"]), {}, "a list that has 'x' once"),
+        (call_once(average, turns={"x", "y"}), {}, "a list that has 'x' once"),
         (call_once(average, every=0), {}, "every=0"),
         (call_once(average, every="5"), {}, "every='5'"),
         (call_once(average, patience=0), {}, "patience=0"),
@@ -505,7 +513,7 @@ def test_what_cannot_work_is_refused_at_once(agent, options, text):
 
 def test_another_reader_of_the_node_is_refused():
     async def agent(node):
-        await asyncio.gather(run_rounds(node, average, every=5), run_rounds(node, exact_mean, every=5))
+        await asyncio.gather(*(run_rounds(node, average, quantity="x", every=5) for _ in range(2)))
 
     with pytest.raises(vicinal.Failure, match="is receiving from its node"):
         simulate(agent)

@@ -16,7 +16,7 @@ step 0 too, so both ends of a link agree on it, or one of them never sends a mes
 import asyncio
 import contextlib
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -63,9 +63,10 @@ class IntervalLinks:
         active: the links to the neighbours that take part, and have not returned.
     """
 
-    def __init__(self, node: Node, terms: Terms) -> None:
+    def __init__(self, node: Node, terms: Terms, turns: Sequence[str]) -> None:
         self._node = node
         self._terms = terms
+        self._turns = turns
         self._header = tuple(terms)
         self._key = terms.digest()
         self._deadline = terms.start + WORKING_SHARE * terms.every
@@ -226,8 +227,8 @@ class IntervalLinks:
                 self._node.send(sender, ("done", self._key))
 
     def _note_other_terms(self, link: _Link, terms: Terms, their_time: float) -> None:
-        difference = self._terms.describe_difference(terms, their_time, self._node.time())
-        link.obstacle = difference or "waits for the next interval, as after a restart or a late call"
+        difference = self._terms.describe_difference(terms, their_time, self._node.time(), self._turns)
+        link.obstacle = difference or "waits for a later interval, as after a restart or a late call"
         link.is_mismatched = difference is not None
 
     # Explaining

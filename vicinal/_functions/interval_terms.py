@@ -7,7 +7,7 @@ import inspect
 import json
 import textwrap
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from types import CodeType
 from typing import Any, NamedTuple
 
@@ -21,12 +21,14 @@ class Terms(NamedTuple):
 
     Attributes:
         start, every: the time at which its interval begins, and that interval's seconds.
+        quantity: the user's name for what is computed.
         function: the name of the protocol function.
         source, rules: checksums of that function's code, and of the rules.
     """
 
     start: float
     every: float
+    quantity: str
     function: str
     source: int
     rules: int
@@ -35,13 +37,18 @@ class Terms(NamedTuple):
         """Return a number that stands for the terms in the frequent messages, where it is quicker."""
         return int.from_bytes(hashlib.blake2b(json.dumps(self).encode(), digest_size=7).digest())
 
-    def describe_difference(self, theirs: Terms, their_time: float, now: float) -> str | None:
+    def describe_difference(
+        self, theirs: Terms, their_time: float, now: float, turns: Sequence[str]
+    ) -> str | None:
         """Return what is wrong with a neighbour that has other terms, or None if it has only come late."""
-        if theirs.function != self.function:
+        if theirs.quantity != self.quantity:
+            if theirs.quantity not in turns or theirs.start == self.start:
+                return f"computes {theirs.quantity!r:.100}, and not {self.quantity!r}"
+        elif theirs.function != self.function:
             return f"runs {theirs.function:.100}, and not {self.function}"
-        if theirs.source != self.source:
+        elif theirs.source != self.source:
             return f"runs another version of {self.function}"
-        if theirs.rules != self.rules:
+        elif theirs.rules != self.rules:
             return "has other rules"
         if theirs.every != self.every:
             return f"has every={theirs.every:g}, and not {self.every:g}"
@@ -51,21 +58,23 @@ class Terms(NamedTuple):
         return None
 
 
-def state_terms(start: float, every: float, function: Callable[..., Any], packed_rules: object) -> Terms:
+def state_terms(
+    start: float, every: float, quantity: str, function: Callable[..., Any], packed_rules: object
+) -> Terms:
     """Return the terms of a call. The arguments of a ``partial`` do not count, since they may be private."""
     while isinstance(function, functools.partial):
         function = function.func
     code = getattr(inspect.unwrap(function), "__code__", None)
     rules = json.dumps(packed_rules, sort_keys=True, default=_describe_array)
     source = 0 if code is None else _checksum_source(code)
-    return Terms(start, every, name_function(function), source, zlib.crc32(rules.encode()))
+    return Terms(start, every, quantity, name_function(function), source, zlib.crc32(rules.encode()))
 
 
 def parse_terms(value: object) -> Terms | None:
     """Return the terms in a message, or None if it holds something else there."""
     match value:
-        case (float(start), float(every), str(function), int(source), int(rules)):
-            return Terms(start, every, function, source, rules)
+        case (float(start), float(every), str(quantity), str(function), int(source), int(rules)):
+            return Terms(start, every, quantity, function, source, rules)
     return None
 
 

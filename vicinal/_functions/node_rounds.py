@@ -1,19 +1,20 @@
 """Run a protocol function inside an async agent, through nothing but the agent's ``node``.
 
-Time is divided into intervals, and a call waits for the next one to begin. So no agent takes part in one
-twice, even if it restarts with another input, and all messages of an interval belong to one computation.
+Time is divided into intervals, and a call waits for the next one of its quantity. So no agent takes part in
+one twice, even if it restarts with another input, and all messages of an interval belong to one computation.
 Each round gets exactly its messages, or the call runs out of time. No fault can therefore change a result.
 """
 
 import inspect
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.function_agent import FunctionAgent
 from vicinal._functions.interval_links import WORKING_SHARE, IntervalLinks
 from vicinal._functions.interval_terms import state_terms
+from vicinal._functions.interval_turns import find_next_interval, read_turns, require_one_timetable
 from vicinal.node._arrays.references import copy_with_arrays
 from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node._values.config_copies import copy_config
@@ -35,21 +36,24 @@ if TYPE_CHECKING:
 
 
 async def run_rounds(
-    node: Node, function: Callable[[AgentConfig], Protocol], *, every: float, patience: float | None = None
+    node: Node,
+    function: Callable[[AgentConfig], Protocol],
+    *,
+    quantity: str,
+    every: float,
+    patience: float | None = None,
+    turns: Sequence[str] | None = None,
 ) -> Any:
-    """Run a protocol function once, together with the neighbours that make the same call.
+    """Run a protocol function once, together with the neighbours that compute the same quantity.
 
     It returns what ``vicinal.run`` gives this agent on the agents and links that took part, or it raises
     ``TimeoutError``. Some agents may get a result while others do not, so **do not divide a capacity with
     this**; ``vicinal.join`` keeps one.
 
-    A neighbour does not take part if it is in another interval, or has other rules or another function. Of
-    the function, only its name and its own code are compared, so put its parameters into the rules. Such a
+    A neighbour does not take part if it is in another interval, or has another quantity, function or rules.
+    Of the function, only its name and its own code are compared, so put its parameters into the rules. Such a
     neighbour is left out with a warning if there is a ``patience``. But an agent that hears nobody else
     raises ``TimeoutError``, since it may itself be the odd one.
-
-    To compute several quantities, put them all into ``node.private`` of one call. Calls that take turns can
-    get out of step after a restart, and one agent's first call then meets another's second.
 
     ``config.seed`` is not a scenario's seed, but the number of the interval: its start divided by ``every``.
     ``config.random`` draws as in ``vicinal.run`` with that seed. So all agents share a new seed in each call,
@@ -60,6 +64,8 @@ async def run_rounds(
         node: the agent's node, of which it takes all messages. The function gets ``node.rules``, and
             ``node.private`` as it is when the interval begins.
         function: a generator function of ``config``, as for ``vicinal.run``.
+        quantity: your name for what the call computes, such as ``"mean load"``. It says which calls of the
+            agents belong together, wherever in their programs they stand.
         every: the rounds begin at the next multiple of these seconds on ``node.time()``, and may take nine
             tenths of them. They wait for a neighbour whose clock is behind, so the clocks must agree to well
             within that time.
@@ -67,10 +73,14 @@ async def run_rounds(
             of the others then finds its own result. By default, all neighbours must take part. The graph's
             size and diameter may then be other than your rules say. ``all_settled``, ``tree_sum`` and
             ``survey`` measure them, and other helpers accept only a diameter that was measured so.
+        turns: if the node computes several quantities, all of them in the order of its calls. The intervals
+            go to them in turn, and a call waits for one of its own. Give the same list and the same ``every``
+            to all calls of all agents.
 
     Raises:
         TimeoutError: if there is no result in this interval. It says whom the agent waited for, and why.
-        TypeError, ValueError: at once, for a mechanism, masked sums, one-way edges or ``node.parse``.
+        TypeError, ValueError: at once, for a mechanism, masked sums, one-way edges or ``node.parse``, and
+            for calls that do not fit the node's ``turns``.
         Exception: that of the function, or for a message that ``vicinal.run`` would refuse. There is no
             ``config.world``.
 
@@ -84,7 +94,7 @@ async def run_rounds(
         ...         best = max([best, *heard.broadcasts.values()])
         ...     return best
         >>> async def agent(node):
-        ...     return await run_rounds(node, largest, every=5)
+        ...     return await run_rounds(node, largest, quantity="highest age", every=5)
         >>> ages = {0: 31, 1: 5, 2: 77}
         >>> vicinal.Simulation([(0, 1), (1, 2)], agent, private=ages).run().results
         {0: 77, 1: 77, 2: 77}
@@ -93,8 +103,11 @@ async def run_rounds(
     _require_suitable_node(node)
     every, patience = _read_times(every, patience)
     rules = _pack_copy(dict(node.rules), "node.rules")
-    number = _find_next_interval(node.time(), every)
-    links = IntervalLinks(node, state_terms(number * every, every, function, rules))
+    turns = read_turns(quantity, turns)
+    number = find_next_interval(node.time(), every, quantity, turns)
+    terms = state_terms(number * every, every, quantity, function, rules)
+    require_one_timetable(node, terms, turns)
+    links = IntervalLinks(node, terms, turns)
     await links.wait_for_start()
     if any(not reader.done() for reader in node._port._readers):
         raise RuntimeError(
@@ -191,14 +204,6 @@ class _NodeRounds:
 
     def _encode(self, body: object) -> Any:
         return self._encoder.mark_body(self._encoder.encode(body))
-
-
-def _find_next_interval(now: float, every: float) -> int:
-    """Return the number of the first interval that begins after this time."""
-    number = math.floor(now / every)
-    while number * every <= now:  # the division may have rounded either way
-        number += 1
-    return number
 
 
 def _pack_copy(value: object, name: str) -> Any:
