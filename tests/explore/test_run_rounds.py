@@ -229,6 +229,21 @@ def test_with_patience_an_absent_neighbour_is_left_out():
     assert found == in_lockstep(average, nx.path_graph(3))
 
 
+def cut_one_way(*links):
+    return {"event": [{"kind": "cut", "links": list(links), "at": 1, "lasts": 40}]}
+
+
+def test_with_patience_a_link_that_works_one_way_is_left_out():
+    found = simulate(call_once(average, patience=1), faults=cut_one_way([0, 3]))
+    assert found == in_lockstep(average, nx.path_graph(4))
+
+
+def test_an_agent_that_hears_but_is_not_heard_times_out_and_the_others_go_on():
+    found = simulate(call_once(average, patience=1), faults=cut_one_way([3, 0], [3, 2]))
+    assert "for 0, which is heard, but does not answer" in found.pop(3)
+    assert found == in_lockstep(average, nx.path_graph(3))
+
+
 def test_an_agent_whose_neighbours_are_all_silent_finds_its_own_result():
     assert simulate(call_once(exact_mean, patience=1), faults=crash(1, 3)) == {0: 12, 2: 8}
 
@@ -238,7 +253,7 @@ def test_a_timeout_says_whom_the_agent_waited_for_and_why():
     assert found[0] == "timeout: agent 0 waited at the start for 3, which is silent"
     assert "for 0, which is waiting for others" in found[1]
     slow = {"latency": 0.1, **crash(3, at=10.45)}
-    assert "in round 3 for 3, which has been silent for 8" in simulate(call_once(average), faults=slow)[0]
+    assert "in round 2 for 3, which has been silent for 8" in simulate(call_once(average), faults=slow)[0]
     slow["event"][0]["down"] = 1
     assert "for 3, which waits for a later interval" in simulate(call_once(average), faults=slow)[0]
     assert "needs more time than every=10" in simulate(call_once(average), faults={"latency": 2})[0]

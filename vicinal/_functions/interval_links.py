@@ -9,8 +9,9 @@ neighbour can need more than its last two. A message names its sender's terms, o
   that is waiting for another interval is not taken for silent.
 - ``("done", key)`` acknowledges the last step.
 
-Step 0 says that the sender counts the link in. The function begins only when all such links have brought
-step 0 too, so both ends of a link agree on it, or one of them never sends a message of the function.
+An agent counts a link in once it has had an answer over it, which shows that it works both ways. Step 0 says
+so. The function begins only when all such links have brought step 0 too, so both ends of a link agree on it,
+or one of them never sends a message of the function.
 """
 
 import asyncio
@@ -42,6 +43,7 @@ class _Link:
 
     Attributes:
         heard_at: when it last sent something on the same terms, or None.
+        has_answered: whether that was ever more than an ask.
         obstacle: why it does not take part although it is not silent, as a phrase.
         is_mismatched: whether that obstacle will stay until somebody corrects it.
         sent, arrived: the agent's last two steps, and the neighbour's unread ones, by number.
@@ -49,6 +51,7 @@ class _Link:
     """
 
     heard_at: float | None = None
+    has_answered: bool = False
     obstacle: str | None = None
     is_mismatched: bool = False
     sent: dict[int, Any] = field(default_factory=dict)
@@ -88,14 +91,14 @@ class IntervalLinks:
         """Agree with the neighbours on who takes part, or raise ``TimeoutError``."""
         for j in self._links:
             self._ask(j)
-        unheard = await self._wait(lambda link: link.heard_at is not None, self._ask, patience or math.inf)
-        for j, link in unheard.items():
+        absent = await self._wait(lambda link: link.has_answered, self._ask, patience or math.inf)
+        for j, link in absent.items():
             if link.is_mismatched:
                 self._warn(j, link)
-        hears_only_others = len(unheard) == len(self._links) and any(x.obstacle for x in unheard.values())
-        if hears_only_others or self._node.time() >= self._deadline:
-            raise self._explain_timeout(unheard)
-        self.active = {j: link for j, link in self._links.items() if j not in unheard}
+        hears_somebody = any(link.obstacle or link.heard_at is not None for link in absent.values())
+        if (hears_somebody and len(absent) == len(self._links)) or self._node.time() >= self._deadline:
+            raise self._explain_timeout(absent)
+        self.active = {j: link for j, link in self._links.items() if j not in absent}
         await self.exchange(dict.fromkeys(self.active, "ready"))
 
     async def exchange(self, contents: Mapping[Any, object], *, are_equal: bool = False) -> dict[Any, Any]:
@@ -196,6 +199,7 @@ class IntervalLinks:
             case "status", header, int(key), float(time), bool(has_left_out) if terms := parse_terms(header):
                 if terms == self._terms:
                     link.heard_at = self._node.time()
+                    link.has_answered = True
                     link.obstacle = "has begun without hearing this agent" if has_left_out else None
                 elif key == self._key:  # or else it answers an ask of an earlier interval
                     self._note_other_terms(link, terms, time)
@@ -215,6 +219,7 @@ class IntervalLinks:
 
     def _take_step(self, sender: Any, link: _Link, step: int, content: object, *, is_repeat: bool) -> None:
         link.heard_at = self._node.time()
+        link.has_answered = True
         is_new = self._step <= step <= self._step + 1 and step not in link.arrived
         if is_new:
             link.arrived[step] = content
@@ -254,6 +259,8 @@ class IntervalLinks:
             return link.obstacle
         if link.heard_at is None:
             return "is silent"
+        if not link.has_answered:
+            return "is heard, but does not answer in time"
         silence = self._node.time() - link.heard_at
         if silence > _MIN_GREETINGS / 2 * self._max_retry:
             return f"has been silent for {silence:.3g} s"

@@ -69,10 +69,11 @@ async def run_rounds(
         every: the rounds begin at the next multiple of these seconds on ``node.time()``, and may take nine
             tenths of them. They wait for a neighbour whose clock is behind, so the clocks must agree to well
             within that time.
-        patience: the seconds after which the function begins without a silent neighbour. Each connected part
-            of the others then finds its own result. By default, all neighbours must take part. The graph's
-            size and diameter may then be other than your rules say. ``all_settled``, ``tree_sum`` and
-            ``survey`` measure them, and other helpers accept only a diameter that was measured so.
+        patience: the seconds after which the function begins without a neighbour that has not answered, as
+            over a link that works only one way. By default, all must take part. Each connected part of the
+            others finds its own result, so the graph's size and diameter may be other than your rules say.
+            ``all_settled``, ``tree_sum`` and ``survey`` measure them, and other helpers accept only a
+            diameter that was measured so.
         turns: if the node computes several quantities, all of them in the order of its calls. The intervals
             go to them in turn, and a call waits for one of its own. Give the same list and the same ``every``
             to all calls of all agents.
