@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).parent
-NEWEST = HERE / "ec9d7ee8"
+NEWEST = HERE / "719a6b7d"
 
 
 def name_stored(path):

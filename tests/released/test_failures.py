@@ -36,6 +36,8 @@ SEARCHES = {
         '{"broker": ["fan"]}, house, rules={"args": []}, duration=30, intercept=True, eventually=[obeys]',
     ),
     "f244ea45/failed/explore.json": ("devices", "[(10, 2)], hurry, duration=1, always=[never_late]"),
+    # This search was long enough for runs that end early, and its failure depends on the order of a set.
+    "719a6b7d/failed/explore.json": ("clocks", "[(10, 2)], pick, duration=60, always=[zero_is_not_last]"),
 }
 REPLAY = """
 import json

@@ -15,9 +15,10 @@ from vicinal._cli.entry_point import main
 
 RUNS = sorted(HERE.glob("*/runs/*"))
 FAILED_RUNS = sorted(file.parent for file in HERE.glob("*/failed/*/result.json"))
-# The other runs of these two releases need pandas for a check, which `make test` does not install.
+# Other runs of 0.22.0 and 0.23.0 need pandas for a check, which `make test` does not install.
 CORE_RUNS = [
-    NEWEST / "runs/lossy",
+    NEWEST / "runs/fields",
+    HERE / "ec9d7ee8/runs/lossy",
     *(HERE / "82f5ac64/runs" / name for name in ("departed", "history", "known-types")),
 ]
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
@@ -104,6 +105,23 @@ def check_in_another_program(name, folder):
 @pytest.mark.parametrize(("run", "check"), [("lossy", "replay"), ("operations", "has_operations")])
 def test_check_repeats_the_draws_of_links_and_reads_the_history(run, check, tmp_path):
     assert check_in_another_program(f"ec9d7ee8/runs/{run}", tmp_path)[check]["verdict"] == "pass"
+
+
+@pytest.mark.extended("starts another program")
+def test_check_judges_an_answer_by_the_range_of_a_field_as_the_run_did(tmp_path):
+    lines = check_in_another_program("719a6b7d/runs/fields", tmp_path)
+    assert (lines["expected"]["verdict"], lines["replay"]["verdict"]) == ("pass", "pass")
+    # The clocks differ by 64, and the answer must be right to a thousandth of that.
+    assert vicinal.open_run(tmp_path / "run").as_dict()["error_scale"] * 1e-6 == pytest.approx(0.064)
+
+
+def test_a_backbone_s_edges_keep_their_stated_directions(tmp_path):
+    run = copy_stored("719a6b7d/runs/one-way", tmp_path / "run")
+    assert main(["run", str(run / "scenario.json"), "--lockstep", "--out", str(tmp_path / "again")]) == 0
+    for result in map(vicinal.open_run, (run, tmp_path / "again")):
+        rates = {flow: rate for flow, (rate,) in result.allocation.items()}
+        assert rates == pytest.approx({"back": 2, "home": 2, "short": 3, "there": 3})
+        assert set(result.quoted_prices) == {"A--B", "B--A", "B--C"}
 
 
 def test_a_run_whose_code_uses_former_names_keeps_its_result():
