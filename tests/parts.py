@@ -4,10 +4,16 @@ A test belongs to the core unless it has the marker ``extended``. With a reason,
 test or a ``pytest.param``. With ``only=[...]`` it applies to the cases with these ids, and with ``but=[...]``
 to all others; the remaining cases check the test's claim in the core.
 
-``.ci/run`` also runs the extended tests that have the marker ``promise`` or ``first_book``.
+``.ci/run`` also runs the extended tests that have the marker ``promise`` or ``first_book``. A test without a
+case in the core gets the marker ``first_case`` on its first one, so that ``.ci/run`` runs every test.
 """
 
+from collections.abc import Iterable
+
 import pytest
+
+# The markers of tests that run only on request.
+ON_REQUEST = ("slow", "docker", "kubernetes", "machines")
 
 # Marker -> the folders, files and single tests that get it.
 MARKED = {
@@ -31,14 +37,19 @@ MARKED = {
 }
 
 
+def is_listed(node_id: str, entries: Iterable[str]) -> bool:
+    """Return whether a test is one of these folders, files and tests below ``tests``, or lies in one."""
+    test = node_id.removeprefix("tests/").partition("[")[0]
+    return any(test == entry or test.startswith((f"{entry}/", f"{entry}::")) for entry in entries)
+
+
 def list_markers(node_id: str) -> list[str]:
     """Return the markers that ``MARKED`` gives to a test, by its id relative to the checkout."""
-    test = node_id.removeprefix("tests/").partition("[")[0]
-    return [
-        marker
-        for marker, entries in MARKED.items()
-        if any(test == entry or test.startswith((f"{entry}/", f"{entry}::")) for entry in entries)
-    ]
+    return [marker for marker, entries in MARKED.items() if is_listed(node_id, entries)]
+
+
+def is_on_request(case: pytest.Item) -> bool:
+    return any(case.get_closest_marker(marker) for marker in ON_REQUEST)
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -73,6 +84,13 @@ def require_reason(test: pytest.Function) -> None:
             pytest.fail(f"{test.name}: the marker extended needs a reason", pytrace=False)
 
 
+def mark_first_case(cases: list[pytest.Function]) -> None:
+    """Give the marker ``first_case`` to the first case of a test, if the core has none."""
+    cases = [case for case in cases if not is_on_request(case)]
+    if cases and all(case.get_closest_marker("extended") for case in cases):
+        cases[0].add_marker("first_case")
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_pycollect_makeitem():
     """Apply the marker while all cases of a test are known, before ``-k`` or a node id selects some."""
@@ -83,4 +101,5 @@ def pytest_pycollect_makeitem():
                 unmark_core_cases(collected, marker)
         for test in collected:
             require_reason(test)
+        mark_first_case(collected)
     return collected

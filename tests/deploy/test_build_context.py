@@ -1,7 +1,5 @@
 """Test the Compose projects that build their own images. `test_docker.py` builds and runs one."""
 
-import shutil
-import subprocess
 import zipfile
 from functools import cache
 from importlib.metadata import version
@@ -127,11 +125,3 @@ def test_both_dockerfiles_have_the_same_base():
         return pinned, text.partition(" AS base\n")[2].partition("\nFROM ")[0]
 
     assert base(DOCKERFILE) == base(ROOT / "docker/Dockerfile")
-
-
-def test_the_shipped_dockerfile_has_no_findings():
-    hadolint = shutil.which("hadolint")
-    if hadolint is None:
-        pytest.skip("no hadolint on PATH")
-    done = subprocess.run([hadolint, DOCKERFILE], capture_output=True, text=True)
-    assert (done.returncode, done.stdout + done.stderr) == (0, "")

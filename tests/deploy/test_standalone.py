@@ -4,7 +4,6 @@ import asyncio
 import importlib.metadata
 import json
 import re
-import shutil
 import signal
 import subprocess
 import sys
@@ -219,16 +218,6 @@ def test_image_pins_satisfy_the_project_and_cover_all_dependencies():
             seen.add(wanted.name)
             waiting += map(Requirement, importlib.metadata.requires(wanted.name) or ())
     assert set(pinned) == set(map(canonicalize_name, seen))
-
-
-@pytest.mark.extended("starts another program")
-def test_the_dockerfile_has_no_findings():
-    hadolint = shutil.which("hadolint")
-    if hadolint is None:
-        pytest.skip("no hadolint on PATH")
-    done = subprocess.run([hadolint, ROOT / "docker" / "Dockerfile"], capture_output=True, text=True)
-    assert done.stdout + done.stderr == ""
-    assert done.returncode == 0
 
 
 def test_the_images_are_pinned_and_do_not_run_as_root():

@@ -23,6 +23,10 @@ def test_grid(agents): ...
 @pytest.mark.extended("a large instance")
 def test_large(): ...
 
+@pytest.mark.extended("large instances")
+@pytest.mark.parametrize("agents", [pytest.param(4000, marks=pytest.mark.slow), 40, 400])
+def test_wheel(agents): ...
+
 def test_plain(): ...
 """,
     "test_stale.py": """
@@ -37,15 +41,23 @@ def test_tree(): ...
 }
 
 
-@pytest.fixture(scope="module")
-def collected_core(tmp_path_factory):
-    """Return what pytest prints when it collects the core of ``MODULES``."""
-    folder = tmp_path_factory.mktemp("parts")
+def collect(folder, markers):
+    """Return what pytest prints when it collects the tests of ``MODULES`` that have these markers."""
     for name, text in MODULES.items():
         (folder / name).write_text("import pytest\n" + text)
-    options = ["--collect-only", "-q", "-p", "tests.parts", "-m", "not extended"]
+    options = ["--collect-only", "-q", "-p", "tests.parts", "-m", markers]
     command = [sys.executable, "-m", "pytest", *options, f"--rootdir={folder}", str(folder)]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120).stdout
+
+
+@pytest.fixture(scope="module")
+def collected_core(tmp_path_factory):
+    return collect(tmp_path_factory.mktemp("parts"), "not extended")
+
+
+def test_a_test_without_a_case_in_the_core_lands_with_its_first_case(tmp_path):
+    tests = re.findall(r"^test_sound.py::(.*)", collect(tmp_path, "first_case"), re.MULTILINE)
+    assert tests == ["test_large", "test_wheel[40]"]
 
 
 def test_the_core_has_the_listed_cases_and_the_unmarked_tests(collected_core):
