@@ -94,6 +94,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--quiet-period",
         type=float,
         metavar="SECONDS",
-        help="the time without faults at the end of each run (default: half of the duration if "
+        help="the time without faults at the end of a whole run (default: half of the duration if "
         "mechanism.eventually needs it, otherwise a tenth)",
     )
