@@ -96,6 +96,52 @@ def test_a_pass_on_an_empty_network_names_what_the_condition_has_missed(conditio
     assert failure is None if gap is None else gap in failure[1]
 
 
+async def serve(node):
+    node.state["began"] = True
+    await node.receive()
+
+
+def describe_states(net):
+    return f"states: {net.states}"
+
+
+def describe_results(net):
+    return f"returned so far: {net.results}"
+
+
+def asserts_with_a_helper(net):
+    assert all(result == 42 for result in net.results.values()), describe_states(net)
+
+
+def asserts_with_a_loop(net):
+    assert all(result == 42 for result in net.results.values()), [x["began"] for x in net.states.values()]
+
+
+def prints_with_a_helper(net):
+    print(describe_states(net))
+    return all(result == 42 for result in net.results.values())
+
+
+@pytest.mark.parametrize("condition", [asserts_with_a_helper, asserts_with_a_loop, prints_with_a_helper])
+def test_describing_the_states_does_not_make_up_for_missing_results(condition):
+    with pytest.raises(Failure, match="reads `results`, but no agent returned"):
+        search(ALONE, serve, seeds=1, duration=1, eventually=[condition])
+
+
+def test_the_message_of_an_assertion_need_not_have_results():
+    def describe(net):
+        return describe_results(net)
+
+    def asserts(net):
+        assert net.now >= 0, describe(net)
+
+    def raises(net):
+        if net.now < 0:
+            raise ValueError(len(net.results), describe_results(net))
+
+    assert search(ALONE, serve, seeds=1, duration=1, eventually=[asserts, raises]) == 1
+
+
 @pytest.mark.parametrize("when", ["always", "eventually"])
 def test_a_condition_that_was_never_evaluated_is_named(when, caplog):
     Simulation(ALONE, answer, **{when: [nobody_disagrees]}).run()
