@@ -130,7 +130,8 @@ def test_an_endless_thread_or_exit_handler_is_named_and_ended(writer):
 
 
 def test_a_step_may_use_processes_threads_and_temporary_folders(writer):
-    program = start(writer, "--set=mechanism.agent=writers:use_processes", "--out=run")
+    own = '--set=variables={"use_processes.folder" = "own", "use_processes.pool" = "own"}'
+    program = start(writer, "--set=mechanism.agent=writers:use_processes", own, "--out=run")
     assert (program.wait(), program.err) == (0, "")
     assert program.out.count('"sum": 3') >= 3
     assert len(list(writer.folder.glob("tmp*"))) == 3
