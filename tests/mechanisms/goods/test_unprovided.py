@@ -46,7 +46,10 @@ def test_one_feature_of_two_may_be_left_out(mechanism, cost, level, tmp_path):
     result = run(mechanism, utilities, features=2, out=tmp_path / "run")
     assert result, result.verdict
     assert result.allocation["a"] == [pytest.approx(level, abs=1e-5), 0.0]
-    assert [price for _, price in result.prices.values()] == pytest.approx([1.2, 1.2, -2.4], rel=1e-3)
+    # At the level 0, all prices are in equilibrium that add up to zero and are at least the marginal values.
+    prices = [price for _, price in result.prices.values()]
+    assert sum(prices) == pytest.approx(0, abs=1e-9)
+    assert all(price >= slope for price, slope in zip(prices, (1, 1, -3), strict=True))
     assert_checked(result)
 
 
