@@ -250,7 +250,9 @@ def draw_case(seed):
 
 def read_table(folder, name):
     """Return the sorted rows of a run's Parquet files, without the columns that differ between runs."""
-    rows = [row for path in Path(folder).rglob(f"{name}*.parquet") for row in pq.read_table(path).to_pylist()]
+    # A run that takes some seconds and then fails leaves its rows in chunks.
+    paths = [*Path(folder).rglob(f"{name}*.parquet"), *Path(folder).glob(f"{name}/part-*.parquet")]
+    rows = [row for path in paths for row in pq.read_table(path).to_pylist()]
     return sorted(
         ({key: x for key, x in row.items() if key not in ("run", "time")} for row in rows), key=repr
     )
