@@ -60,7 +60,20 @@ def wrap(condition):
     return lambda net: condition(net)
 
 
+class Suite:
+    def __init__(self, *checks):
+        self.checks = checks
+
+    def __call__(self, net):
+        return all(check(net) for check in self.checks)
+
+
+def passes_all(checks, net):
+    return all(check(net) for check in checks)
+
+
 AGREEMENT = Agreement()
+CHECKS = {"agreement": AGREEMENT.holds}
 all_return_one = functools.partial(nobody_disagrees, value=1)
 
 
@@ -80,6 +93,11 @@ all_return_one = functools.partial(nobody_disagrees, value=1)
         (AGREEMENT, "no agent returned"),
         (wrap(AGREEMENT.holds), "no agent returned"),
         (wrap(AGREEMENT), "no agent returned"),
+        (lambda net: CHECKS["agreement"](net), "no agent returned"),
+        (lambda net, check=nobody_disagrees: check(net), "no agent returned"),
+        (Suite(Suite(AGREEMENT)), "no agent returned"),
+        (functools.partial(passes_all, [AGREEMENT]), "no agent returned"),
+        (Suite(nobody_returns), None),
         (wrap(nobody_returns), None),
         (lambda net: all(name not in net.states for name in "ab"), None),
         (lambda net: net.results == {}, None),
@@ -126,6 +144,18 @@ def prints_with_a_helper(net):
 def test_describing_the_states_does_not_make_up_for_missing_results(condition):
     with pytest.raises(Failure, match="reads `results`, but no agent returned"):
         search(ALONE, serve, seeds=1, duration=1, eventually=[condition])
+
+
+def test_a_condition_may_run_a_list_of_helpers_that_assert():
+    checks = [nobody_disagrees]
+
+    def runs_all(net):
+        for check in checks:
+            check(net)
+
+    assert search(ALONE, answer, seeds=1, eventually=[runs_all]) == 1
+    with pytest.raises(Failure, match="runs_all reads `results`, but no agent returned"):
+        search(ALONE, serve, seeds=1, duration=1, eventually=[runs_all])
 
 
 def test_the_message_of_an_assertion_need_not_have_results():
