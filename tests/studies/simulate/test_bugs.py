@@ -87,7 +87,7 @@ def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every
     ("driver", "first", "said"),
     [
         (bugs.IgnoresStateLoss, 230, ""),
-        (bugs.StopsRetransmitting, 123, "liveness: "),
+        (bugs.StopsRetransmitting, 699, "liveness: "),
         (bugs.SendsBeforeSaving, 220, ""),
     ],
     ids=lambda value: getattr(value, "__name__", "-"),
