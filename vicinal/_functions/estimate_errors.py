@@ -100,8 +100,10 @@ def _join_pieces(pieces: list[_PieceErrors], agent_count: int) -> _PieceErrors:
     held = recorded if all(piece.held is piece.recorded for piece in pieces) else recorded.copy()
     for piece in pieces:
         rows = rounds.searchsorted(piece.rounds)
-        recorded[rows] = np.fmax(recorded[rows], piece.recorded)
-        held[rows] = np.fmax(held[rows], piece.held)
+        for joined, errors in ((recorded, piece.recorded), (held, piece.held)):
+            earlier = joined[rows]
+            largest = np.fmax(earlier, errors)
+            joined[rows] = largest
     return _PieceErrors(rounds, recorded, held)
 
 

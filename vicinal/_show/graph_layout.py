@@ -152,7 +152,8 @@ def _pivot_layout(undirected: nx.Graph, agents: Sequence[str], index_of: dict[st
 
     edges = np.array([(index_of[a], index_of[b]) for a, b in undirected.edges], np.int64)
     pivot_pairs = np.column_stack([np.repeat(np.arange(n), len(pivots)), np.tile(pivots, n)])
-    pivot_pairs = pivot_pairs[pivot_pairs[:, 0] != pivot_pairs[:, 1]]
+    has_two_ends = pivot_pairs[:, 0] != pivot_pairs[:, 1]
+    pivot_pairs = pivot_pairs[has_two_ends]
     first = np.concatenate([edges[:, 0], edges[:, 1], pivot_pairs[:, 0], pivot_pairs[:, 1]])
     second = np.concatenate([edges[:, 1], edges[:, 0], pivot_pairs[:, 1], pivot_pairs[:, 0]])
     pivot_distances = distances[np.arange(n)[:, None] != np.array(pivots)]

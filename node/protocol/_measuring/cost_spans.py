@@ -135,7 +135,7 @@ def _expand_spans(spans: NDArray[np.int64]) -> Iterator[NDArray[np.int64]]:
     first, end = int(spans[0, 0]), int(spans[-1, 0])
     for start in range(first, max(end, first + 1), _PIECE_ROWS):
         stop = min(start + _PIECE_ROWS, end)
-        bounds = np.minimum(np.maximum(spans[:, 0], start), stop)
+        bounds = spans[:, 0].clip(start, stop)
         rows = spans[:-1].repeat(bounds[1:] - bounds[:-1], axis=0)
         rows[:, 0] = np.arange(start, stop)
         yield rows

@@ -90,7 +90,7 @@ class StudyHistory:
         verdict, allowed = witness.verdict or {}, witness.members * self._step
         self.infeasible[k] |= not verdict.get("feasible", True)
         if "error" in verdict:
-            self.errors[k] = np.fmax(self.errors[k], verdict["error"] / allowed)
+            _keep_largest(self.errors, k, verdict["error"] / allowed)
         if self._pooled:
             price = np.max([decision.price for decision in voters], axis=0)
             # If the voters pool nothing, as before the first start, the price only shows their highest bid.
@@ -98,11 +98,16 @@ class StudyHistory:
                 [amounts for decision in voters for amounts in (decision.fallback, decision.share)], axis=0
             )
             traded_price = np.where(traded, price, np.nan)
-            self.prices[k] = np.fmax(self.prices[k], traded_price)
+            _keep_largest(self.prices, k, traded_price)
             paid = abs(math.fsum(decision.payment or 0.0 for decision in voters) - witness.imbalance)
             # VCG payments are not 0 at a price of 0, so their sum also needs room for rounding.
             rounding = 1e-12 * math.fsum(abs(decision.payment or 0.0) for decision in voters)
             tolerance = allowed * float(price.sum()) + rounding
-            self.imbalances[k] = np.fmax(
-                self.imbalances[k], paid / tolerance if tolerance else paid and math.inf
-            )
+            _keep_largest(self.imbalances, k, paid / tolerance if tolerance else paid and math.inf)
+
+
+def _keep_largest(values: NDArray[np.float64], k: int, new: NDArray[np.float64] | float) -> None:
+    """Raise ``values[k]`` to ``new`` where it is smaller or missing."""
+    earlier = values[k]
+    largest = np.fmax(earlier, new)
+    values[k] = largest

@@ -128,7 +128,8 @@ def _fit_units(constraints: Array, cap: Array | float) -> tuple[Array, Array]:
         logs = np.zeros(constraints.shape)
         logs[fitted] = np.log((entries * unit[columns])[is_fitted])
         change = np.linalg.solve(normal[:n, :n], (mean.T @ logs.sum(1) - logs.sum(0))[:n])
-        unit[:n] = np.minimum(unit[:n] * np.exp(change), cap)
+        changed_unit = unit[:n] * np.exp(change)
+        unit[:n] = np.minimum(changed_unit, cap)
         terms, largest = entries * unit[columns], np.zeros(len(constraints))
         np.maximum.at(largest, rows, terms)
         is_fitted = terms > 1e-4 * largest[rows]

@@ -113,7 +113,8 @@ class StateGraph:
             later = np.einsum("pxy,kspy->ksxp", moves, payoffs[:, self.successors[states]])
             usual, best = rewards[states] + game.delta * (later * others_chance[states, None]) @ own_action
             updated = np.array([(usual * self.strategies[i][states]).sum(axis=2), best.max(axis=2)])
-            change = float(np.abs(updated - payoffs[:, states]).max())
+            differences = updated - payoffs[:, states]
+            change = float(np.abs(differences).max())
             payoffs[:, states] = updated
             return change
 

@@ -23,7 +23,9 @@ def estimate_wanted_share(utility: BundleUtility) -> Vector:
     fractions = 0.5 ** np.arange(_HALVINGS + math.ceil(math.log2(max(span.max(), 1.0))))
     smaller = utility.low + np.outer(fractions, span)
     # A good that the agent ignores has no size of its own.
-    ignored = utility.low + np.minimum(span, np.maximum(utility.low, 1.0))
+    usual_size = np.maximum(utility.low, 1.0)
+    above_floor = np.minimum(span, usual_size)
+    ignored = utility.low + above_floor
     # Shrink all goods at once, as they may go together. Then adapt each to the others, twice.
     row = _find_largest_wanted(utility.values(smaller))
     x: Vector = ignored if row is None else smaller[row]

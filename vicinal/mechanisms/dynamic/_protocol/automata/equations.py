@@ -61,7 +61,9 @@ class AutomatonEquations:
                 break
             step = np.zeros_like(point)
             step[self._free] = self._eliminate(self._linearise(point), max(damping * errors[-1], 1e-11))
-            tried = point - step / max(1.0, np.abs(step[self._ends[1] :]).max() / LONGEST_STEP)
+            limited_part = step[self._ends[1] :]
+            excess = max(1.0, np.abs(limited_part).max() / LONGEST_STEP)
+            tried = point - step / excess
             if (error := self._error(tried)) <= min(errors):
                 best = tried
             if error < MAX_RISE * min(errors):

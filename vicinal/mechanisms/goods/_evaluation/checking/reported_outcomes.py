@@ -108,7 +108,8 @@ def _sum_tax(contract: Any, message: Matrix, view: Any, share: Vector) -> float:
     demand = message[0]
     accurate = contract.repeating(demand, view) if isinstance(contract, Proxies) else view.targets
     cost = contract.price(view) * (contract.allocation(demand, view) - share)
-    penalties = contract.penalty * np.square(message[1:] - accurate[1:])
+    errors = message[1:] - accurate[1:]
+    penalties = contract.penalty * np.square(errors)
     return float(cost.sum() + penalties.sum() + contract.anchor(demand, view))
 
 

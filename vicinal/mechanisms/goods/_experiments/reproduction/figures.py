@@ -236,7 +236,8 @@ def _label_curve(axes: Axes, curve: ConvergenceCurve, series: str, *, below: boo
     bottom, top = axes.transAxes.transform([(0, 0), (0, 1)])[:, 1]
     end = points[-1]
     # Align the label with the lowest third of the curve, which is nearly straight.
-    third = points[points[:, 1] <= bottom + 0.40 * (top - bottom)]
+    is_low = points[:, 1] <= bottom + 0.40 * (top - bottom)
+    third = points[is_low]
     start = third[0] if third.size and third[0, 0] < end[0] else points[0]
     angle = float(np.degrees(np.arctan2(end[1] - start[1], end[0] - start[0])))
     until = f"{curve.reached:,}" if curve.reached is not None else f"beyond {curve.played:,}"
