@@ -68,12 +68,15 @@ class Suite:
         return all(check(net) for check in self.checks)
 
 
-def passes_all(checks, net):
-    return all(check(net) for check in checks)
+def names_its_list(net):
+    return len(OWN_LIST) > 0 and all(net.results.values())
 
 
 AGREEMENT = Agreement()
-CHECKS = {"agreement": AGREEMENT.holds}
+CHECKS = {"agreement": AGREEMENT.holds, "value": nobody_disagrees}
+MIXED_CHECKS = {"early": lambda net: net.now < 5, "value": nobody_disagrees}
+SETTINGS = {"limit": 5, "check": nobody_disagrees}
+OWN_LIST = [names_its_list]
 all_return_one = functools.partial(nobody_disagrees, value=1)
 
 
@@ -94,9 +97,10 @@ all_return_one = functools.partial(nobody_disagrees, value=1)
         (wrap(AGREEMENT.holds), "no agent returned"),
         (wrap(AGREEMENT), "no agent returned"),
         (lambda net: CHECKS["agreement"](net), "no agent returned"),
-        (lambda net, check=nobody_disagrees: check(net), "no agent returned"),
-        (Suite(Suite(AGREEMENT)), "no agent returned"),
-        (functools.partial(passes_all, [AGREEMENT]), "no agent returned"),
+        (lambda net: OWN_LIST[0](net), "no agent returned"),
+        (Suite(AGREEMENT.holds, all_return_one), "no agent returned"),
+        (lambda net: MIXED_CHECKS["early"](net), None),
+        (lambda net: net.now < SETTINGS["limit"], None),
         (Suite(nobody_returns), None),
         (wrap(nobody_returns), None),
         (lambda net: all(name not in net.states for name in "ab"), None),
@@ -156,6 +160,14 @@ def test_a_condition_may_run_a_list_of_helpers_that_assert():
     assert search(ALONE, answer, seeds=1, eventually=[runs_all]) == 1
     with pytest.raises(Failure, match="runs_all reads `results`, but no agent returned"):
         search(ALONE, serve, seeds=1, duration=1, eventually=[runs_all])
+
+
+def test_an_assertion_among_the_settings_does_not_hide_a_forgotten_return():
+    def forgets_to_return(net):
+        all(result == SETTINGS["limit"] for result in net.results.values())
+
+    with pytest.raises(TypeError, match="forgets_to_return returned None"):
+        search(ALONE, answer, seeds=1, eventually=[forgets_to_return])
 
 
 def test_the_message_of_an_assertion_need_not_have_results():
