@@ -262,8 +262,8 @@ class AssignmentMarket:
                 # Shuffle by sorting random keys. Unlike shuffle(), this is stable across Python versions.
                 keys = [rng.random() for _ in labels]
                 shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
-            of_shuffled_rows = _sort_within_pools(column, settled.pools)[shuffled[0]]
-            column = shuffled[1, of_shuffled_rows]
+            columns_of_shuffled_rows = _sort_within_pools(column, settled.pools)[shuffled[0]]
+            column = shuffled[1, columns_of_shuffled_rows]
         return self.assigned_matrix_index(column, agent)
 
     def maximise_welfare(self) -> IntegerArray:
