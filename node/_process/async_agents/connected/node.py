@@ -1,6 +1,6 @@
 """The node that ``vicinal.connect`` gives."""
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import TYPE_CHECKING, Any, NoReturn, TypedDict
 
 from vicinal.errors import UserError
@@ -62,13 +62,12 @@ class ConnectedNode(Node):
             await self.__driver.refuse_wait()
         return await super().call(to, body)
 
-    async def saved(self) -> None:
-        """Do as ``Node.saved``.
-
-        Raises:
-            RunFailed: if the store cannot be written. Any other error that ends the node is raised too.
-        """
+    async def _wait_until_saved(self) -> None:
         await self.__driver.wait_until_saved()
+
+    def _read_common_clock(self) -> Callable[[], float]:
+        difference = self.__driver.clock.measure_difference()
+        return lambda: self.time() + difference
 
 
 class NodeWithoutStore(ConnectedNode):
