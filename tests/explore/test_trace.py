@@ -3,7 +3,7 @@
 import pytest
 
 from tests.explore.test_step_kinds import encode
-from vicinal._explore.reporting import folding
+from vicinal._explore.reporting import events, folding
 from vicinal._explore.reporting import trace as trace_module
 from vicinal._explore.reporting.cause import Cause
 from vicinal._explore.reporting.diagram import draw_diagram
@@ -132,3 +132,34 @@ def test_an_agent_with_an_unusable_name_does_not_take_that_of_another():
     handles = [line.split()[1] for line in diagram.splitlines() if "participant" in line]
     assert len(set(handles)) == 2
     assert f"{handles[1]}->>{handles[0]}:" in diagram
+
+
+def test_a_large_message_is_described_only_for_a_diagram_and_only_once(monkeypatch):
+    described = []
+    monkeypatch.setattr(events, "describe_body", lambda message: described.append(message) or "long")
+    trace = Trace()
+    for time in range(3):
+        trace.add(time, DELIVERED, "b", "a", encode([time, "x" * 20_000]))
+    assert described == []
+    assert trace.last_events(1) == trace.last_events(1) == [TraceEvent(2, DELIVERED, "b", "a", "long")]
+    assert [message.body[0] for message in described] == [2]
+
+
+def test_an_old_large_message_keeps_its_text_if_it_is_lost_or_precedes_a_fault(monkeypatch):
+    monkeypatch.setattr(trace_module, "_KEPT_LARGE_BYTES", 50_000)
+    trace = Trace()
+    for time in range(9):
+        trace.add(time, LOST if time == 2 else DELIVERED, "b", "a", encode([time, "x" * 20_000]))
+        if time == 5:
+            trace.add(time, "crash", "a", None, "for 1 s")
+    texts = [event.text for event in trace.last_events(10) if event.sender]
+    assert [text[:2] for text in texts] == ["20", "20", "(2", "20", "(4", "(5", "20", "(7", "(8"]
+    assert len(set(texts)) == len(texts)  # or else different messages would share a row
+
+
+def test_two_runs_differ_first_at_a_large_message_with_other_contents():
+    one, other = Trace(), Trace()
+    for trace, word in ((one, "x"), (other, "y")):
+        trace.add(0, DELIVERED, "b", "a", encode("same" * 5000))
+        trace.add(1, DELIVERED, "b", "a", encode(word * 20_000))
+    assert [event.text[:3] for event in one.first_difference(other)] == ["'xx", "'yy"]

@@ -1,7 +1,8 @@
 """The events of a diagram, and their texts."""
 
+import zlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from vicinal._explore.interception.segments import SEGMENT, read_segment
 from vicinal._explore.interception.udp import DATAGRAM_KINDS, describe_datagram
@@ -44,6 +45,32 @@ class TraceEvent(NamedTuple):
     text: str
 
 
+class LargeMessage(str):
+    """A message that is too large to keep for a whole run. As a text, it is its size and its checksum.
+
+    Describing it takes several times as long as delivering it, so that waits until a diagram needs it.
+
+    Attributes:
+        content: what a diagram shows: the encoded message, later its description, or None once it is dropped.
+    """
+
+    content: bytes | str | None
+    size: int
+
+    @classmethod
+    def from_payload(cls, payload: bytes) -> Self:
+        """Return the entry for an encoded message."""
+        message = cls(f"{len(payload):,} bytes with the checksum {zlib.crc32(payload):08x}")
+        message.content = payload
+        message.size = len(payload)
+        return message
+
+    def describe(self) -> str:
+        """Return the text of its row, and keep only that."""
+        self.content = describe(self.content or str(self))
+        return self.content
+
+
 def describe_cause(cause: Cause) -> TraceEvent:
     """Return the note that stands over the agent that has failed."""
     return TraceEvent(cause.time, FAILURE, cause.agent, None, describe(cause.text.partition("\n")[0]))
@@ -80,6 +107,8 @@ def annotate(event: TraceEvent, remark: str) -> TraceEvent:
 
 
 def describe(data: bytes | str) -> str:
+    if isinstance(data, LargeMessage):
+        return data.describe()
     if isinstance(data, str):
         return shorten(data, _NOTE_CHARS)
     message = codec.decode_checked(data)

@@ -17,6 +17,7 @@ from vicinal._explore.reporting.events import (
     LOST,
     RELEASE,
     UNUSED,
+    LargeMessage,
     TraceEvent,
     abridge,
     count_events,
@@ -44,7 +45,8 @@ if TYPE_CHECKING:
 
 KEPT_EVENTS = 1000  # at the start of the run, and again at its end
 _KEPT_WITH_OPERATIONS = 100_000  # at the end of a run with a history, since its report may name any operation
-_KEPT_PAYLOAD_BYTES = 16 << 10  # a larger message is kept only as its description
+_KEPT_PAYLOAD_BYTES = 16 << 10  # a larger message becomes a `LargeMessage`
+_KEPT_LARGE_BYTES = 16 << 20  # the latest of those keep their content
 # A message is *old* once KEPT_EVENTS events have followed it. Describing it takes time, so a run abridges the
 # large ones among those only after it has kept this many bytes of them.
 _KEPT_OLD_BYTES = 4 << 20
@@ -153,6 +155,10 @@ class _KeptEvents:
         for back in range(count):
             self._faults[self.length - back] = self.last[-1 - back]
 
+    def is_trouble(self, number: int) -> bool:
+        """Return whether a message is disturbed or just precedes a fault, so that a diagram may reach back."""
+        return number in self._disturbed or number in self._faults
+
     def list_entries(self) -> dict[int, Entry]:
         """Return all entries that are kept, by number and in order."""
         last = dict(enumerate(self.last, self.length - len(self.last)))
@@ -233,6 +239,8 @@ class Trace:
         self._outline = _Outline() if with_outline else None
         self._hash = hashlib.sha256()
         self._events = _KeptEvents()
+        self._large: deque[tuple[int, LargeMessage]] = deque()  # the latest, with their numbers
+        self._large_bytes = 0
         self.in_flight: Sequence[Passage] = ()
         self._without_pings: _KeptEvents | None = None  # from the first ping on
 
@@ -263,7 +271,7 @@ class Trace:
         if remark:
             kept = f"{describe(kept)} ({remark})"
         elif len(kept) > _KEPT_PAYLOAD_BYTES:
-            kept = describe(kept)
+            kept = self._keep_large(kept) if isinstance(kept, bytes) else describe(kept)
         entry = (time, kind, agent, sender, kept, sent)
         if self._outline is not None:
             self._outline.add(entry, data)
@@ -273,6 +281,17 @@ class Trace:
             self._events.add(entry)
         else:
             self._add_weighed(entry, Weight.ORDINARY if caption is None else caption.weight)
+
+    def _keep_large(self, payload: bytes) -> LargeMessage:
+        """Make room for the next event's message, and return what its entry holds."""
+        while self._large and self._large_bytes + len(payload) > _KEPT_LARGE_BYTES:
+            number, oldest = self._large.popleft()
+            self._large_bytes -= oldest.size
+            oldest.content = oldest.describe() if self._events.is_trouble(number) else None
+        message = LargeMessage.from_payload(payload)
+        self._large.append((self.length, message))
+        self._large_bytes += message.size
+        return message
 
     def _add_weighed(self, entry: Entry, weight: Weight) -> None:
         time, kind, *_, sent = entry
