@@ -156,7 +156,7 @@ class _KeptEvents:
             self._faults[self.length - back] = self.last[-1 - back]
 
     def is_trouble(self, number: int) -> bool:
-        """Return whether a message is disturbed or just precedes a fault, so that a diagram may reach back."""
+        """Return whether a message is disturbed or just precedes a fault. Diagrams show old ones too."""
         return number in self._disturbed or number in self._faults
 
     def list_entries(self) -> dict[int, Entry]:
