@@ -32,7 +32,7 @@ async def run_program(
     The program may start threads, block, run event loops and call ``datetime.now``. Threads switch only where
     they wait, so data races are not found. An exception that ends only a thread or a task gives a notice.
     ``atexit`` handlers never run, ``input`` waits for ever, and TLS to ``mqtt_broker`` is skipped. A crash
-    closes the sockets, and then runs the ``finally`` blocks.
+    closes the sockets, and then runs the ``finally`` blocks, which can save no file.
 
     The program gets only the signals that it sends to itself. In a process, a signal handler interrupts the
     main thread. Here it runs in a thread of its own, so the main thread goes on while the handler waits. A

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from vicinal._base.notice import Notice
+from vicinal._explore.sharing.crashed_files import keep_files_unchanged
 from vicinal.node._async.waiting import locate_waits
 from vicinal.node._driver.traffic import MessageCounters
 
@@ -118,6 +119,12 @@ class Member:
         if self.incarnation is None or self.incarnation.task is None:
             return None
         return locate_waits(self.incarnation.task.get_coro(), self.incarnation.loop.list_coroutines())
+
+    def crash(self) -> None:
+        """Do as ``stop``, but let the agent save no file while it unwinds."""
+        if self.incarnation is not None:
+            with keep_files_unchanged(self.incarnation.loop):
+                self.stop()
 
     def stop(self) -> None:
         """End the current incarnation, if any, and keep its store, measurements and counts."""
