@@ -1,7 +1,8 @@
-"""Recognise packages with compiled parts outside ``site-packages``, as ``pip install --target`` leaves them.
+"""Recognise installed packages outside ``site-packages``, as ``pip install --target`` leaves them.
 
-They do not count as the user's code, because their Python files alone may not work. Since they often do, a
-small package is copied to the folder ``PACKAGE_COPIES``, which stands last on the import path.
+Those with compiled parts do not count as the user's code, because their Python files alone may not work.
+Since they often do, a small package is copied to the folder ``PACKAGE_COPIES``, which stands last on the
+import path. The others are copied like the user's code, but are not examined for variables.
 """
 
 import csv
@@ -21,16 +22,27 @@ def is_in_compiled_package(path: Path) -> bool:
 
 def count_compiled_package_modules(path: Path) -> int:
     """Return how many modules were installed with a file, or 0 if no compiled code was."""
+    return max(_look_up_file(path), default=0)
+
+
+@functools.cache
+def is_installed_file(file: str) -> bool:
+    """Return whether an installer's ``RECORD`` lists a file, in a folder of the import path."""
+    return bool(_look_up_file(Path(file)))
+
+
+def _look_up_file(path: Path) -> list[int]:
+    """Return a file's entry in ``_index_installed_files`` for each folder of the import path that has one."""
     # This runs for each module whenever a scenario is loaded, so it avoids pathlib, which is slower.
     file = os.path.join(os.path.realpath(path.parent), path.name)  # an installer may link a file to its cache
     folders = [entry for entry in sys.path if isinstance(entry, str) and os.path.isdir(entry)]
     roots = (_resolve_folder(x if os.path.isabs(x) else os.path.join(os.getcwd(), x)) for x in folders)
     counts = (
-        _index_compiled_packages(root).get(file[len(root) :].replace(os.sep, "/"), 0)
+        _index_installed_files(root).get(file[len(root) :].replace(os.sep, "/"))
         for root in roots
         if os.path.normcase(file).startswith(os.path.normcase(root))
     )
-    return max(counts, default=0)
+    return [count for count in counts if count is not None]
 
 
 @functools.cache
@@ -40,8 +52,8 @@ def _resolve_folder(folder: str) -> str:
 
 
 @functools.cache
-def _index_compiled_packages(root: str) -> dict[str, int]:
-    """Map each file of a folder's compiled packages to its package's number of modules."""
+def _index_installed_files(root: str) -> dict[str, int]:
+    """Map each installed file in a folder to its package's number of modules, or to 0 if none is compiled."""
     counts: dict[str, int] = {}
     for record in Path(root).glob("*.dist-info/RECORD"):
         names = _read_record(record)
@@ -49,6 +61,8 @@ def _index_compiled_packages(root: str) -> dict[str, int]:
             counts |= dict.fromkeys(
                 names, sum(name.endswith((".py", *_EXTENSION_SUFFIXES)) for name in names)
             )
+        else:
+            counts |= {name: 0 for name in names if name not in counts}
     return counts
 
 

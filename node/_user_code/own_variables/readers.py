@@ -41,6 +41,7 @@ class Readers:
 
     def __init__(self, variables: Variables, *, with_writes: bool = False) -> None:
         self._is_users = variables.code.is_users_class
+        self._is_library = variables.code.is_installed_library
         self._cells = [handle for handle in variables.handles.values() if handle.key[1] == ""]
         self._with_writes = with_writes
         entry_points = variables.entry_points
@@ -67,6 +68,7 @@ class Readers:
 
     def add_callers(self, frames: Sequence[FrameType]) -> Readers:
         """Add the remaining lines of the calling functions, and what a test runner may call after them."""
+        frames = [frame for frame in frames if not self._is_library(frame.f_globals.get("__name__"))]
         names = [frame.f_code.co_name for frame in frames]
         if "PYTEST_CURRENT_TEST" in os.environ or "<module>" not in names:
             # If no caller is a test, this is a fixture, and the tests are still to come.
@@ -132,12 +134,15 @@ class Readers:
             if not is_constant(part, ()) or is_mock(part):
                 self._values.add(id(part))
             kind = part if isinstance(part, type) else type(part)
-            if type(part) is ModuleType and is_user_file(vars(part).get("__file__") or "<>"):
+            if type(part) is ModuleType and self._is_examined(vars(part).get("__file__") or "<>", vars(part)):
                 self._add_holder(vars(part), is_whole=is_whole)
             elif self._is_users(kind):
                 self._holders |= {id(base): vars(base) for base in kind.__mro__ if self._is_users(base)}
                 if part is not kind and (table := read_instance_dict(part)) is not None:
                     self._add_holder(table, is_whole=is_whole)
+
+    def _is_examined(self, file: str, namespace: Mapping[str, Any]) -> bool:
+        return is_user_file(file) and not self._is_library(namespace.get("__name__"))
 
     def _add_holder(self, attributes: Mapping[str, Any], *, is_whole: bool) -> None:
         self._holders[id(attributes)] = attributes
@@ -147,7 +152,9 @@ class Readers:
     def _add_function(self, function: Any, wrapped: list[object]) -> None:
         for inner in wrapped:
             self._add_value(inner, is_whole=False)
-        if type(function) is FunctionType and is_user_file(function.__code__.co_filename):
+        if type(function) is FunctionType and self._is_examined(
+            function.__code__.co_filename, function.__globals__
+        ):
             code = function.__code__
             own = dict(zip(code.co_freevars, map(read_cell, function.__closure__ or ()), strict=True))
             parameters = code.co_varnames[: code.co_argcount]
