@@ -217,7 +217,9 @@ def test_a_list_that_is_read_after_a_run_in_processes_fails_it():
 
     result = vicinal.run(PAIR, note, out=False)
     assert (result.passed, log) == (False, [])
-    assert "run them in one process" in result.notices[0]
+    assert "with virtual=True, and pass variables={'log': 'shared'}" in result.notices[0]
+    assert vicinal.run(PAIR, note, virtual=True, variables={"log": "shared"}, out=False).passed
+    assert len(log) == 2
 
 
 def test_a_scenario_file_declares_variables(user_module, tmp_path, capsys):
