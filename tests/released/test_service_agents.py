@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import random
 import runpy
 
 import msgpack
@@ -54,6 +55,7 @@ async def test_the_average_forms_the_stored_tree_with_the_stored_neighbour(name,
         return any(body[0] == report[0] and body[2:] == report[2:] for body in sent)  # with any serial
 
     async with join(name) as (node, client, sent), asyncio.TaskGroup() as tasks:
+        node._library_random = random.Random(name)  # it draws the incarnation that the stored messages name
         averaging = tasks.create_task(PROGRAM["average"](node))
         client.publish(*first)
         await until(lambda: has_sent(own[1]))

@@ -1,10 +1,6 @@
-"""Run a protocol function inside an async agent, through nothing but the agent's ``node``.
+"""``run_rounds``: check a call, find its interval, and run the function there."""
 
-Time is divided into intervals, and a call waits for the next one of its quantity. So no agent takes part in
-one twice, even if it restarts with another input, and all messages of an interval belong to one computation.
-Each round gets exactly its messages, or the call runs out of time. No fault can therefore change a result.
-"""
-
+import functools
 import inspect
 import math
 from collections.abc import Callable, Mapping, Sequence
@@ -12,27 +8,21 @@ from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal._functions.function_agent import FunctionAgent
-from vicinal._functions.interval_links import WORKING_SHARE, IntervalLinks
-from vicinal._functions.interval_terms import state_terms
-from vicinal._functions.interval_turns import find_next_interval, read_turns, require_one_timetable
+from vicinal._functions.node_rounds.driver import FunctionDriver
+from vicinal._functions.node_rounds.interval import WORKING_SHARE, Interval
+from vicinal._functions.node_rounds.links import Links
+from vicinal._functions.node_rounds.terms import state_terms
+from vicinal._functions.node_rounds.turns import find_timetable, read_turns
 from vicinal.node._arrays.references import copy_with_arrays
 from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node._values.config_copies import copy_config
-from vicinal.node._values.decoder import decode
 from vicinal.node._values.encoder import Encoder
 from vicinal.node._values.typed_json import find_refusal, pack_input
-from vicinal.node.protocol import Heard
-from vicinal.node.protocol._contract import format_round
-from vicinal.node.protocol._measuring.measurement_names import select_recordable
 from vicinal.node.protocol._rules.default_tolerance import DEFAULT_TOLERANCE
-from vicinal.node.protocol._rules.stopping import is_settling
-from vicinal.node.protocol._stepping.changed_diameter import REDUCED_GRAPH, ReducedGraph
-from vicinal.node.protocol._stepping.validation import describe_rejection, require_same_kind
-from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
 
 if TYPE_CHECKING:
     from vicinal.node._async.node import Node
-    from vicinal.node.protocol import AgentConfig, Protocol, Say
+    from vicinal.node.protocol import AgentConfig, Protocol
 
 
 async def run_rounds(
@@ -50,6 +40,11 @@ async def run_rounds(
     ``TimeoutError``. Some agents may get a result while others do not, so **do not divide a capacity with
     this**; ``vicinal.join`` keeps one.
 
+    A call ends within its interval, and raises at once if a neighbour that it needs has moved on. Once faults
+    end and the clocks agree, agents that call in every interval have the result of all within a few
+    intervals. Agents that skip different intervals never meet. An agent warns if a missing neighbour has
+    called in an interval that it skipped, and raises ``TimeoutError`` if it hears nobody else.
+
     A neighbour does not take part if it is in another interval, or has another quantity, function or rules.
     Of the function, only its name and its own code are compared, so put its parameters into the rules. Such a
     neighbour is left out with a warning if there is a ``patience``. But an agent that hears nobody else
@@ -66,9 +61,10 @@ async def run_rounds(
         function: a generator function of ``config``, as for ``vicinal.run``.
         quantity: your name for what the call computes, such as ``"mean load"``. It says which calls of the
             agents belong together, wherever in their programs they stand.
-        every: the rounds begin at the next multiple of these seconds on ``node.time()``, and may take nine
-            tenths of them. They wait for a neighbour whose clock is behind, so the clocks must agree to well
-            within that time.
+        every: the period of your calls. The rounds begin at the next multiple of these seconds on
+            ``node.time()``, or under ``connect`` on the system's clock, and may take nine tenths of them.
+            They wait for a neighbour whose clock is behind, so the clocks must agree to well within that
+            time.
         patience: the seconds after which the function begins without a neighbour that has not answered, as
             over a link that works only one way. By default, all must take part. Each connected part of the
             others finds its own result, so the graph's size and diameter may be other than your rules say.
@@ -105,106 +101,35 @@ async def run_rounds(
     every, patience = _read_times(every, patience)
     rules = _pack_copy(dict(node.rules), "node.rules")
     turns = read_turns(quantity, turns)
-    number = find_next_interval(node.time(), every, quantity, turns)
+    timetable = find_timetable(node, turns)
+    clock = node._read_common_clock()
+    number = timetable.find_next_interval(clock(), every, quantity, turns)
     terms = state_terms(number * every, every, quantity, function, rules)
-    require_one_timetable(node, terms, turns)
-    links = IntervalLinks(node, terms, turns)
-    await links.wait_for_start()
-    if any(not reader.done() for reader in node._port._readers):
+    timetable.add_call(terms, turns)
+    measure = functools.partial(_measure_content, Encoder("message", node._wire_format))
+    idle_since = timetable.idle_since
+    links = Links(
+        node, node.neighbours, terms, turns=turns, clock=clock, measure=measure, idle_since=idle_since
+    )
+    interval = Interval(node, links)
+    await interval.wait_for_start()
+    if node._count_readers():
         raise RuntimeError(
             f"another task of agent {node.id} is receiving from its node; expected run_rounds to get all "
             "messages, so make its calls one after another, or give it a node in a network of its own"
         )
     private = _pack_copy(node.private, "node.private")
-    await links.call_roll(patience)
-    config = _configure_function(node, links, private, rules, number)
-    value = await _NodeRounds(node, links, FunctionAgent(config, None, function=function)).run()
-    await links.leave()
+    with timetable.take_interval(terms, clock):
+        await interval.call_roll(patience)
+        config = _configure_function(node, links, private, rules, number)
+        value = await FunctionDriver(node, interval, FunctionAgent(config, None, function=function)).run()
+        await interval.leave()
     return value
 
 
-class _NodeRounds:
-    """The driver of one function on a node.
-
-    The node gets bodies as the function has sent them, so that it reads their classes as in any message,
-    and diagrams show them so. ``FunctionAgent`` gives and takes their encodings.
-    """
-
-    def __init__(self, node: Node, links: IntervalLinks, agent: FunctionAgent) -> None:
-        self._node = node
-        self._links = links
-        self._agent = agent
-        self._ids = agent.adapter.nodes.ids
-        self._id = self._ids[node.id]
-        self._encoder = Encoder("message", node._port.wire)
-        self._round = 0
-        self._gone: tuple[str, ...] = ()
-
-    async def run(self) -> Any:
-        """Return the function's value."""
-        agent = self._agent
-        if left_out := agent.adapter.config.absent:
-            agent.adapter.run(REDUCED_GRAPH.set, ReducedGraph(left_out))
-        protocol = agent.call_function()
-        try:
-            say = self._step(None)
-            while True:
-                heard = await self._exchange(say)
-                self._round += 1
-                say = self._step(heard)
-        except StopIteration as stop:
-            value = stop.value
-        finally:
-            agent.adapter.close(protocol)
-        agent.finish(value)  # it refuses, for example, an infinity that comes from divergence
-        return value
-
-    def _step(self, heard: Heard | None) -> Say:
-        try:
-            say = self._agent.start() if heard is None else self._agent.step(heard)
-        except StopIteration:
-            raise
-        except ComponentTooSmall as error:
-            raise TimeoutError(f"agent {self._node.id} has no result: {error}") from None
-        except Exception as error:
-            error.add_note(format_round(self._id, self._round))
-            raise
-        if say.record:
-            recordable = select_recordable(say.record, {})
-            self._node.record(**{name: x for name, x in recordable.items() if math.isfinite(x)})
-        return say
-
-    async def _exchange(self, say: Say) -> Heard:
-        if not isinstance(say.kind, str):
-            raise TypeError(f"Say(kind={say.kind!r:.60}); expected a string")
-        body = decode(say.body)
-        contents = {j: (say.kind, body, decode(say.to.get(self._ids[j]))) for j in self._links.active}
-        bodies, direct = {}, {}
-        for j, content in (await self._links.exchange(contents, are_equal=not say.to)).items():
-            sender = self._ids[j]
-            if content is None:
-                self._gone += (sender,)
-                continue
-            bodies[sender], own = self._read(say, sender, content)
-            if own is not None:
-                direct[sender] = own
-        return Heard(bodies, direct, self._gone)
-
-    def _read(self, say: Say, sender: str, content: Any) -> tuple[Any, Any]:
-        """Return the encodings of a neighbour's broadcast and direct message, once they are checked."""
-        kind, body, direct = content
-        require_same_kind(say.kind, self._id, self._round, sender, kind)
-        body = (self._encode(body[0]), body[1]) if is_settling(kind) else self._encode(body)
-        rejection = describe_rejection(say, self._id, self._round, sender, body)
-        if direct is not None and rejection is None:
-            direct = self._encode(direct)
-            rejection = describe_rejection(say, self._id, self._round, sender, direct, direct=True)
-        if rejection is not None:
-            raise AgentError(rejection)
-        return body, direct
-
-    def _encode(self, body: object) -> Any:
-        return self._encoder.mark_body(self._encoder.encode(body))
+def _measure_content(encoder: Encoder, content: object) -> int:
+    encoder.encode(content)
+    return encoder.size
 
 
 def _pack_copy(value: object, name: str) -> Any:
@@ -215,24 +140,18 @@ def _pack_copy(value: object, name: str) -> Any:
 
 
 def _configure_function(
-    node: Node, links: IntervalLinks, private: object, rules: Mapping[str, Any], number: int
+    node: Node, links: Links, private: object, rules: Mapping[str, Any], number: int
 ) -> AgentConfig:
     """Return the configuration that a scenario would give the function, on the links that take part."""
-    config = node._port.config
-    present = {node._receiver_ids[j] for j in links.active}
-    neighbours = tuple(j for j in config.out_neighbours if j in present)
     return copy_config(
-        config,
-        in_neighbours=neighbours,
-        out_neighbours=neighbours,
-        absent=tuple(j for j in config.out_neighbours if j not in present),
+        node._configure_among(links.active),
         private={"value": private},
         rules={"stopping": {"tolerance": DEFAULT_TOLERANCE}, "rules": rules},
         seed=number,
         epoch=number,
         tick=None,
         _trace=0,
-        _wire_format=node._port.wire,
+        _wire_format=node._wire_format,
     )
 
 

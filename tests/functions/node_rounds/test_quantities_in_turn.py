@@ -8,7 +8,7 @@ import pytest
 
 import vicinal
 from tests.deploy.connect.plant import Plant, until
-from tests.explore.test_run_rounds import RING, crash, exact_mean, smallest
+from tests.functions.node_rounds.test_run_rounds import RING, crash, exact_mean, smallest
 from vicinal.agents import run_rounds
 
 READINGS = {"temperature": 20.0, "load": 900.0, "voltage": 230.0}

@@ -1,0 +1,1 @@
+"""Tests of the folders in ``vicinal/_functions``."""
