@@ -121,4 +121,4 @@ def test_a_failed_check_keeps_its_figures(printed):
 
 def test_a_surplus_is_not_called_balanced(printed):
     lines = printed("network-corn-5", "--set=mechanism.balance=weak")
-    assert any(re.match(r"✓ taxes \d\.\de\+00 sum of taxes", line) for line in lines)
+    assert any(re.match(r"✓ taxes \d\.\d+ sum of taxes", line) for line in lines)

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from rich.console import Console
 from rich.text import Text
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal._base.system.private_folders import remove_unused_folder
 from vicinal._cli import standard_streams
@@ -80,11 +81,11 @@ def _summarise(equilibria: Equilibria) -> str:
 
 
 def _describe_welfare(equilibrium: Equilibrium, equilibria: Equilibria) -> str:
-    text = f"the welfare {equilibrium.welfare:.6g}"
+    text = f"the welfare {format_amount(equilibrium.welfare)}"
     if equilibrium.welfare_ratio is not None:
         return f"{text}, {100 * equilibrium.welfare_ratio:.4g} % of the optimum"
     if equilibria.optimal_welfare is not None:
-        return f"{text}, where the optimum is {equilibria.optimal_welfare:.6g}"
+        return f"{text}, where the optimum is {format_amount(equilibria.optimal_welfare)}"
     return text
 
 
@@ -103,7 +104,7 @@ def _print_equilibrium(equilibrium: Equilibrium, equilibria: Equilibria, console
         cells = (equilibria.names.get(agent, agent), *(format_value(value, digits=4) for value in values))
         table.add_row(*map(Text, cells))
     print_styled_table(table, console)
-    gain = f"the largest further gain that was found is {equilibrium.remaining_gain:.2g}"
+    gain = f"the largest further gain that was found is {format_amount(equilibrium.remaining_gain, 2)}"
     if equilibrium.exact:
         gain += "; this is exact, since every report of the declared type was tried"
     line = gain if len(equilibria) == 1 else f"{_describe_welfare(equilibrium, equilibria)}; {gain}"

@@ -3,6 +3,7 @@
 import json
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal._cli import standard_streams
 from vicinal.errors import UserError
@@ -94,7 +95,7 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
     if finding.pays:
         share = 100 * (finding.relative_gain or 0.0)
         percent = f" ({share:{',.0f' if share >= 10 else '.2g'}} %)" if share else ""
-        text = f"{name} gains {finding.gain:.3g}{percent} with {format_values(finding.input)}"
+        text = f"{name} gains {format_amount(finding.gain, 3)}{percent} with {format_values(finding.input)}"
     elif not finding.runs:
         text = f"{name} has no other valid and usable input nearby"
     elif not finding.usable_runs:
@@ -106,9 +107,10 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
         text += ", after trying every input"
     if finding.doubtful_input is not None:
         misreport = format_values(finding.doubtful_input)
-        text += f"; it gains {finding.doubtful_gain:.3g} with {misreport}, if that can be misreported"
+        gain = format_amount(finding.doubtful_gain, 3)
+        text += f"; it gains {gain} with {misreport}, if that can be misreported"
     if finding.bound is not None:
         capped = getattr(loaded.spec.environment, "price_cap", None) is not None
         input_kind = "false input that keeps prices within price_cap" if capped else "false input"
-        text += f"; no {input_kind} gains more than {finding.bound:.3g}"
+        text += f"; no {input_kind} gains more than {format_amount(finding.bound, 3)}"
     return text

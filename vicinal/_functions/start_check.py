@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._functions.expected_answer import read_input_of_shape
 from vicinal.interface._judging.coarse_answers import ROUNDING
 from vicinal.node.protocol._measuring.long_estimate import FIRST_ESTIMATE
@@ -63,5 +64,6 @@ def describe_passing_start(numbers: Mapping[str, Any]) -> str:
     return (
         f"the agents start within the tolerance, although up to {numbers[START_DIFFERENCE]:.3g} from the "
         "expected answer, so a function that does nothing could pass too. Errors are divided by "
-        f"{numbers['error_scale']:.6g}; set stopping.scale to the size of the differences that matter"
+        f"{format_amount(numbers['error_scale'])}; set stopping.scale to the size of the differences "
+        "that matter"
     )

@@ -4,6 +4,7 @@ import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.amounts import format_amount, format_decimals, zero_noise
 from vicinal._results.judge.result import get_units
 from vicinal._results.judge.units import add_unit
 from vicinal.errors import UserError
@@ -91,7 +92,7 @@ def _format_strategy(chances: Mapping[str, float]) -> str:
 def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]:
     """Return the title of each column of a declared table, whether it holds numbers, and its cells as text.
 
-    Numbers are rounded by their column's scale, which hides the solver's noise.
+    Numbers keep their hundredths, and five digits of their column's scale. The solver's noise is 0.
     """
     table, scales = read_table(result, name), result.numbers.get("column_scales", {}).get(name, {})
     if name == "equilibrium" and tuple(table) == _EQUILIBRIUM_COLUMNS:
@@ -106,9 +107,21 @@ def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]
         if not numbers[column]:
             columns.append((title, isinstance(cells[0], int), list(map(str, cells))))
             continue
-        places = _DIGITS - 1 - math.floor(math.log10(scales.get(column) or 1.0))
-        rounded = [round(x, places) + 0.0 for x in numbers[column]]
-        needed = next(k for k in range(max(places, 0) + 1) if all(round(x, k) == x for x in rounded))
-        style = f".{needed and max(needed, min(places, 2))}f" if abs(places) < 10 else f".{_DIGITS}g"
-        columns.append((title, True, [format(x, style) for x in rounded]))
+        scale = scales.get(column) or 1.0
+        if name == "bills":  # an agent's own amounts are in its row, and otherwise in its column
+            alike = [x for other, x in numbers.items() if x and scales.get(other) == scales.get(column)]
+            own_sizes = [max(map(abs, row)) for row in zip(*alike, strict=True)]
+        else:
+            own_sizes = [max(map(abs, numbers[column]))] * len(numbers[column])
+        amounts = [zero_noise(x, scale, size) for x, size in zip(numbers[column], own_sizes, strict=True)]
+        columns.append((title, True, _format_amounts(amounts, scale)))
     return columns
+
+
+def _format_amounts(amounts: list[float], scale: float) -> list[str]:
+    """Return a column's cells with equal decimals, without those that are 0 in all of them."""
+    places = max(2, _DIGITS - 1 - math.floor(math.log10(scale)))
+    if places >= 10:
+        return [format_amount(x, _DIGITS) for x in amounts]
+    needed = next(k for k in range(places + 1) if all(round(x, k) == round(x, places) for x in amounts))
+    return [format_decimals(x, needed and max(needed, 2)) for x in amounts]

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from html import escape
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.amounts import format_cell
 from vicinal._base.spelling import format_count
 from vicinal._results.judge.verdict_summary import summarise_verdict
 from vicinal._show.declared_tables import list_tables_after_outcome
@@ -67,4 +68,4 @@ def _html_table(rows: Iterable[Iterable[object]], *, ends_in_remark: bool = Fals
 def _escape_cell(cell: object) -> str:
     if cell is None:
         return ""
-    return escape(f"{cell:.6g}" if isinstance(cell, float) else str(cell))
+    return escape(format_cell(cell) if isinstance(cell, float) else str(cell))

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount, format_decimals, zero_noise
 from vicinal._results.judge.result import get_units
 from vicinal._results.judge.returned_arrays import summarise_returned_arrays
 from vicinal._results.judge.units import Units
@@ -22,7 +23,6 @@ MAX_VECTOR_ENTRIES = 6  # Vectors with more entries than this are omitted from t
 INFINITY = "∞"
 _NO_UNITS = Units()
 _PRICES_AND_PAYMENTS = ("price", "tax", "payment")
-_ROUNDING = 1e-9  # Shares below this fraction of the largest count as zero.
 _DIGITS = 4
 # A user's values get up to so many digits where they differ. Further ones lie within the default tolerance.
 _MOST_DIGITS = 6
@@ -125,7 +125,7 @@ def _allocation_lines(
     amounts: Mapping[str, float], suppliers: frozenset[str], labels: Mapping[str, str], unit: str
 ) -> Iterator[str]:
     largest = max(map(abs, amounts.values()), default=0.0)
-    amounts = {i: x for i, x in amounts.items() if abs(x) > _ROUNDING * largest}
+    amounts = {i: zero_noise(x, largest) for i, x in amounts.items()}
     received = {i: x for i, x in amounts.items() if x > 0 and i not in suppliers}
     supplied = {i: abs(x) for i, x in amounts.items() if x < 0 or (i in suppliers and x > 0)}
     for verb, shares in (("get", received), ("give", supplied)):
@@ -133,8 +133,8 @@ def _allocation_lines(
             continue
         low, high = min(shares, key=lambda i: shares[i]), max(shares, key=lambda i: shares[i])
         lowest_name, highest_name = labels.get(low, low), labels.get(high, high)
-        lowest, highest = _format_amount(shares[low], unit), _format_amount(shares[high], unit)
-        total = f", {_format_amount(sum(shares.values()), unit)} in all" if unit else ""
+        lowest, highest = _format_with_unit(shares[low], unit), _format_with_unit(shares[high], unit)
+        total = f", {_format_with_unit(sum(shares.values()), unit)} in all" if unit else ""
         if len(shares) == 1:
             yield f"{highest_name} {verb}s {highest}"
         elif lowest == highest:
@@ -150,8 +150,8 @@ def _format_span(low: float, high: float, most_digits: int) -> str:
     are_apart = high - low > 10.0 ** (1 - most_digits) * abs(high)
     for digits in range(_DIGITS, (most_digits if are_apart else _DIGITS) + 1):
         if f"{low:.{digits}g}" != f"{high:.{digits}g}":
-            return f"{low:.{digits}g} to {high:.{digits}g}"
-    return f"{low:.{_DIGITS}g}"
+            return f"{format_amount(low, digits)} to {format_amount(high, digits)}"
+    return " to ".join(dict.fromkeys(format_amount(x, _DIGITS) for x in (low, high)))
 
 
 def _range_line(quantity: Quantity, legend: Legend, unit: str, *, most_digits: int = _DIGITS) -> str:
@@ -186,10 +186,10 @@ def _payment_lines(taxes: Mapping[str, float], labels: Mapping[str, str], curren
         yield "money: " + "; ".join(phrases)
 
 
-def _format_amount(amount: float, unit: str) -> str:
-    return f"{amount:.4g} {unit}".rstrip()
+def _format_with_unit(amount: float, unit: str) -> str:
+    return f"{format_amount(amount, _DIGITS)} {unit}".rstrip()
 
 
 def _format_money(amount: float, currency: str) -> str:
-    """Format a positive sum of money, in hundredths if it has a currency and is not smaller than those."""
-    return f"{amount:.2f} {currency}" if currency and amount >= 0.01 else _format_amount(amount, currency)
+    """Format a sum of money, in hundredths if it has a currency."""
+    return f"{format_decimals(amount, 2)} {currency}" if currency else format_amount(amount, _DIGITS)

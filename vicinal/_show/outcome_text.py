@@ -2,11 +2,12 @@
 
 import math
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.amounts import format_cell, format_decimals, zero_noise
 from vicinal._base.spelling import format_name_list
 from vicinal._results.judge.outcome_table import tabulate_quantities
 from vicinal._results.judge.result import get_units
@@ -152,25 +153,30 @@ def _format_with_unit(
     """
     for entry, cells in column.entries.items():
         known = {i: float(x) for i, x in cells.items() if x is not None}
-        style = _choose_decimals(known.values()) if rounded else "z.6g"
+        write: Callable[[float], str] = format_cell
+        if rounded:
+            largest = max(map(abs, known.values()), default=0.0)
+            known = {i: zero_noise(x, largest) for i, x in known.items()}
+            write = _choose_format(largest)
         amounts_by_title = {column.name.replace("_", " "): known}
         if column.kind == "payment":
-            received = {i: -x for i, x in known.items() if float(format(x, style)) < 0}
+            received = {i: -x for i, x in known.items() if x < 0}
             paid = {i: x for i, x in known.items() if i not in received}
             amounts_by_title = {
                 title: amounts for title, amounts in (("pays", paid), ("receives", received)) if amounts
             }
         for title, amounts in amounts_by_title.items():
-            texts = [format(amounts[i], style) if i in amounts else "" for i in agents]
+            texts = [write(amounts[i]) if i in amounts else "" for i in agents]
             yield add_unit(f"{title} {entry}".strip(), unit), True, texts
 
 
-def _choose_decimals(numbers: Iterable[float]) -> str:
+def _choose_format(largest: float) -> Callable[[float], str]:
     """Return a format with at least two decimals, and enough for three digits of the largest number."""
-    largest = float(f"{max(map(abs, numbers), default=0.0):.3g}") or 1.0
-    if not 1e-6 <= largest < 1e12:
-        return "z.6g"
-    return f"z.{max(2, 2 - math.floor(math.log10(largest)))}f"
+    largest = float(format_cell(largest, 3)) or 1.0
+    if not 1e-6 <= largest < math.inf:
+        return format_cell
+    decimals = max(2, 2 - math.floor(math.log10(largest)))
+    return lambda number: format_decimals(number, decimals)
 
 
 def list_payment_summary(result: Result) -> list[str]:
@@ -250,7 +256,7 @@ def _format_vector(row: Mapping[str, Any], max_entries: int | None) -> list[str]
 def _format_cell(cell: object) -> str:
     if cell is None:
         return ""
-    return f"{cell + 0.0:.6g}" if isinstance(cell, float) else str(cell)
+    return format_cell(cell) if isinstance(cell, float) else str(cell)
 
 
 def replace_control_characters(text: str) -> str:

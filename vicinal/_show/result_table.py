@@ -13,6 +13,7 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import choose_spelling, format_count
 from vicinal._functions.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal._functions.result_keys import EXPECTED_CHECK
@@ -274,7 +275,7 @@ def list_world_rows(result: Result) -> list[ResultRow]:
         numbers = np.array(value, float).ravel()
         if numbers.size and np.isfinite(numbers).all():
             extremes = dict.fromkeys((numbers.min(), numbers.max()))
-            text = " to ".join(f"{x:.9g}" if numbers.size == 1 else f"{x:.4g}" for x in extremes)
+            text = " to ".join(format_amount(x, 9 if numbers.size == 1 else 4) for x in extremes)
         else:
             text = "no finite number"
         remark = f"{numbers.size:,} entries, as last recorded" if numbers.size > 1 else "as last recorded"

@@ -4,6 +4,8 @@ import math
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypedDict, Unpack
 
+from vicinal._base.amounts import format_amount
+
 Verdict = Literal["pass", "fail", "does not apply", "not checked", "shown"]
 
 # The names of the checks that most mechanisms have, as they appear in all output.
@@ -55,7 +57,7 @@ class Check:
         """The check's measured value, formatted for display."""
         if self.value or self.number is None:
             return self.value
-        return f"{self.number:.9g}" if self.verdict == "shown" else f"{self.number:.1e}"
+        return format_amount(self.number, 9) if self.verdict == "shown" else f"{self.number:.1e}"
 
     def as_dict(self) -> dict[str, Any]:
         """Return the check as JSON data. Numbers that are not finite become null."""

@@ -129,7 +129,8 @@ def test_equal_values_are_stated_once_without_a_colour_bar_or_extremes(monkeypat
 
 
 @pytest.mark.parametrize(
-    ("values", "written"), [([0.0, 0.003, -0.25], [0, 0, -0.25]), ([-1234.0, 1.0, 99.25], [-1230, 1, 99.25])]
+    ("values", "written"),
+    [([0.0, 0.003, -0.25], [0, 0.003, -0.25]), ([-1234.4, 1.0, 99.25], [-1234, 1, 99.25])],
 )
 def test_the_values_in_nodes_are_rounded_to_fit(values, written):
     axes = draw("graph", with_values(*values))
@@ -153,9 +154,9 @@ def test_values_that_agree_up_to_a_residual_error_get_one_colour(value):
     assert_allclose(norm(values), 0.5, atol=1e-3)
 
 
-def test_small_values_keep_a_digit_unless_other_nodes_dwarf_them():
-    assert graph._format_compactly(6.2e-4, largest=6.2e-4) == "6e\N{MINUS SIGN}4"
-    assert graph._format_compactly(6.2e-4, largest=5.0) == "0.00"
+def test_small_values_keep_two_digits_unless_they_are_noise():
+    assert graph._format_compactly(6.2e-4, largest=5.0) == "0.00062"
+    assert graph._format_compactly(6.2e-10, largest=5.0) == "0.00"
 
 
 def test_nodes_show_the_first_entry_of_the_chosen_or_first_quantity_of_agents():

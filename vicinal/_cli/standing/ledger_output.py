@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.amounts import format_amount, format_cell
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
 from vicinal._show.csv_export import escape_formula
@@ -110,7 +111,9 @@ def _summarise_statement(statement: LedgerStatement) -> list[str]:
     lines = []
     for member, totals in statement.totals.items():
         money = f" {format_debt(totals.due)}" if statement.resources else ""
-        pending = f" (payments of {totals.pending:.8g} if confirmed later)" if totals.pending else ""
+        pending = (
+            f" (payments of {format_amount(totals.pending, 8)} if confirmed later)" if totals.pending else ""
+        )
         lines.append(
             f"{member} in {statement.network}{money}: {totals.confirmed:,} confirmed, "
             f"{totals.unconfirmed:,} unconfirmed{pending}, {totals.fallback:,} fallback"
@@ -124,11 +127,11 @@ def _summarise_statement(statement: LedgerStatement) -> list[str]:
         if statement.resources and comparison.complete:
             lines.append(
                 f"Decisions with every participant's ledger: {comparison.complete:,}; "
-                f"their payments sum to {comparison.balance:.3g}"
+                f"their payments sum to {format_amount(comparison.balance, 3)}"
             )
         if comparison.rebuilt or any(bill.confirmed_by_others for bill in comparison.bills.values()):
             recorded = math.fsum(totals.due for totals in statement.totals.values())
-            lines.append(f"The totals above sum to {recorded:.8g}. By all ledgers together:")
+            lines.append(f"The totals above sum to {format_amount(recorded, 8)}. By all ledgers together:")
             lines += [f"  {line}" for line in describe_bills(comparison)]
         elif statement.resources:
             lines.append(describe_total(comparison))
@@ -162,13 +165,17 @@ def _describe_result(decision: Decision) -> str:
     """Format a decision's outcome as a short text, truncated if necessary. This function serves networks
     that define no fallback shares (the amounts of a resource that members may use when a decision fails).
     """
-    outcome = [f"{name} {value:.7g}" for name, value in extract_outcome(decision).items() if name != PAYMENT]
+    outcome = [
+        f"{name} {format_cell(value, 7)}"
+        for name, value in extract_outcome(decision).items()
+        if name != PAYMENT
+    ]
     text = ", ".join(outcome) or (json.dumps(decision.result) if decision.result else "")
     return text if len(text) <= _NOTE_LENGTH else f"{text[:_NOTE_LENGTH]}..."
 
 
 def _format_numbers(values: Sequence[float] | None) -> str:
-    return " / ".join(f"{value + 0.0:.7g}" for value in values or ())  # adding 0.0 turns -0.0 into 0.0
+    return " / ".join(format_cell(value, 7) for value in values or ())
 
 
 def _local_time(decision: Decision) -> datetime.datetime:

@@ -8,6 +8,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
 
@@ -87,7 +88,7 @@ def _list_conflicts(
     lines = [text for text in comparison.conflicts if text not in repaired]
     lines += [
         f"{datetime.datetime.fromtimestamp(rows.start, zone).isoformat(' ', 'seconds')}  "
-        f"rebuilt {rows.payment:.8g}: {rows.describe_fault()}"
+        f"rebuilt {format_amount(rows.payment, 8)}: {rows.describe_fault()}"
         for rows in comparison.rebuilt
     ]
     if limit is not None and len(lines) > limit:

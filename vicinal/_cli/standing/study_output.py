@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
+from vicinal._base.amounts import format_cell
 from vicinal._base.spelling import format_count
 from vicinal._show.outcome_text import OutcomeText, replace_control_characters
 from vicinal._show.terminal_text import lay_out_lines, lay_out_table
@@ -111,7 +112,7 @@ def _format_rows(rows: Sequence[Mapping[str, object]]) -> list[str]:
 
 def _format_cell(value: object) -> str:
     if isinstance(value, float):
-        return f"{value + 0.0:.6g}"  # adding 0.0 turns -0.0 into 0.0
+        return format_cell(value)
     if value is None:
         return ""
     if isinstance(value, int):

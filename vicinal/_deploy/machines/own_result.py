@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from vicinal._base.amounts import format_amount
+
 # The fields that hold the answer of a function or of a bundled mechanism.
 _OUTCOME_FIELDS = ("value", "allocation", "price", "tax", "payment")
 # The fields that say how a run went. A result without any of the above shows all others.
@@ -33,7 +35,7 @@ def _format_field(value: object) -> str:
 
 def _format_value(value: object) -> str:
     if isinstance(value, float):
-        return f"{value:.6g}"
+        return format_amount(value)
     if isinstance(value, Mapping):
         entries = [f"{key!r}: {_format_value(x)}" for key, x in list(value.items())[:_MAX_ENTRIES]]
         return f"{{{_join(entries, len(value))}}}"

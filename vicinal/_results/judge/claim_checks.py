@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._results.record.run_files.earlier_words import mark_lacking_result
 from vicinal.interface._default_evaluation import CLAIM_CHECKS, NO_OPTIMUM
 from vicinal.interface._judging.comparison import relative_error
@@ -169,7 +170,9 @@ def _measure_participation_loss(outcome: _Outcome) -> _Violation | str:
     outside = {i: outcome.environment.outside_utility(outcome.game, i) for i in utilities}
     gain, agent = min((utilities[i] - outcome.payments[i] - outside[i], i) for i in utilities)
     size = relative_error(min(gain, 0.0), *utilities.values(), *outcome.payments.values(), *outside.values())
-    return _Violation(size, f"relative loss from taking part; the smallest gain is {gain:.6g}, of {agent}")
+    return _Violation(
+        size, f"relative loss from taking part; the smallest gain is {format_amount(gain)}, of {agent}"
+    )
 
 
 def _measure_budget_gap(outcome: _Outcome, *, allow_surplus: bool = False) -> _Violation:
@@ -179,7 +182,8 @@ def _measure_budget_gap(outcome: _Outcome, *, allow_surplus: bool = False) -> _V
     gap_name = "deficit" if allow_surplus else "imbalance"
     return _Violation(
         relative_error(gap, cost, *outcome.payments.values()),
-        f"relative {gap_name}; the payments sum to {revenue:.6g} and the cost is {cost:.6g}",
+        f"relative {gap_name}; the payments sum to {format_amount(revenue)} "
+        f"and the cost is {format_amount(cost)}",
     )
 
 

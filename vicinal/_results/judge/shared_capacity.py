@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.notice import Notice
 from vicinal.interface import plugins
 from vicinal.interface._judging.comparison import relative_error
@@ -109,7 +110,7 @@ def check_shared_capacity(numbers: Mapping[str, Any]) -> Check:
     excess = numbers["excess"]
     tolerance = numbers["tolerance"]
     remedy = numbers["remedy"]
-    value, flaw = f"{numbers['used']:.6g} of {numbers['capacity']:.6g}", None
+    value, flaw = f"{format_amount(numbers['used'])} of {format_amount(numbers['capacity'])}", None
     if excess > tolerance:
         flaw = f"{numbers['resource']}: the components together use {value}"
         flaw += f" ({remedy})" if remedy else ""

@@ -64,6 +64,8 @@ STYLE: Mapping[str, Any] = {
     "axes.spines.top": False,
     "axes.spines.right": False,
     "axes.linewidth": 0.7,
+    "axes.formatter.limits": (-5, 15),  # as in format_amount
+    "axes.formatter.useoffset": False,
     "axes.titlelocation": "left",
     "axes.titlesize": FONT_SIZE + 1,
     "xtick.direction": "out",

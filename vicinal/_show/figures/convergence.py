@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal._caller.request.notices import log_notice
 from vicinal._functions.estimate_errors import ERROR_LABEL, NEVER_FINITE, EstimateComparison
@@ -550,7 +551,11 @@ def label_errors(runs: Sequence[PlottedRun]) -> str:
     scales = {run.result.numbers.get("error_scale", run.quantities[0].scale) for run in runs}
     if scales == {1.0} or not any(run.loaded._runs_function for run in runs):
         return label
-    return f"{label} (relative to {scales.pop():.4g})" if len(scales) == 1 else f"{label} (relative)"
+    return (
+        f"{label} (relative to {format_amount(scales.pop(), 4)})"
+        if len(scales) == 1
+        else f"{label} (relative)"
+    )
 
 
 def _draw_grid(axes: Axes) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount, format_decimals, zero_noise
 from vicinal._base.spelling import spell_option
 from vicinal._results.judge.departures import find_departed_agents
 from vicinal._show.figures import node_categories
@@ -220,7 +221,7 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
             len(x) < len(run.loaded.graph) for x, run in zip(placed.values, placed.runs, strict=True)
         )
         exception = " but at the white nodes" if lacks_values else ""
-        notes.append(f"{placed.what}: {norm.vmin:.6g} everywhere{exception}")
+        notes.append(f"{placed.what}: {format_amount(norm.vmin)} everywhere{exception}")
     else:
         notes.append("no colours: the agents have no final number or text")
     if notes:
@@ -410,15 +411,11 @@ def _name_extremes(
         axes.plot(
             *nodes.position_of[i], marker=marker, markersize=1.1 * nodes.diameter + 6, zorder=layer, **style
         )
-        notes.append(f"{label}: {names[i]}, " + f"{values[i]:.4g}".replace("-", "−"))
+        notes.append(f"{label}: {names[i]}, " + format_amount(values[i], 4).replace("-", "−"))
     return notes
 
 
 def _format_compactly(value: float, largest: float = 1.0) -> str:
     """Format a value to fit inside a node. ``largest`` is the largest magnitude of any node's value."""
-    text = f"{value:.2f}" if abs(value) < 100 else f"{value:.3g}"
-    if largest < 0.01:  # two decimals would show every node as 0.00 or 0.01
-        text = f"{value:.0e}".replace("e-0", "e-")
-    if value % 1 == 0 and abs(value) < _MAX_EXACT_LABEL:
-        text = str(int(value))
-    return text.replace("-", "−")
+    decimals = 2 if value % 1 and abs(value) < 100 else 0
+    return format_decimals(zero_noise(value, largest), decimals).replace("-", "−")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.notice import case_of
 from vicinal._base.spelling import format_count
 from vicinal._results.judge.verdict_summary import is_infeasible, summarise_verdict
@@ -228,4 +229,4 @@ def link_loads_and_prices(result: Result, record: Record, game: Game) -> list[di
 
 
 def _plain(row: Sequence[float]) -> list[float | None]:
-    return [float(f"{x:.6g}") if math.isfinite(x) else None for x in row]
+    return [float(format_amount(x)) if math.isfinite(x) else None for x in row]

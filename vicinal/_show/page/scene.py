@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.system.portability import is_running
 from vicinal._results.judge import result as results
 from vicinal._results.record.run_files import directory
@@ -122,7 +123,7 @@ def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, o
     if loaded._runs_function:
         facts["mechanism"] = name_for_display(loaded.spec.mechanism.function)
         if quantity is not None and quantity.scale != 1:
-            facts["sought"] = f"{quantity.target}, relative to {quantity.scale:.4g}"
+            facts["sought"] = f"{quantity.target}, relative to {format_amount(quantity.scale, 4)}"
     names = NamesOfIds(loaded, legend.links)
     private = {agent: names.restore_in_input(loaded.private[agent]) for agent in agents}
     if target is not None:

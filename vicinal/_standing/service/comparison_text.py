@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ _FINDING_TITLES = {
 
 def format_debt(amount: float, *, plural: bool = False) -> str:
     """Return, say, "owes 2" for 2 and "receives 2" for -2."""
-    return f"{'receive' if amount < 0 else 'owe'}{'' if plural else 's'} {abs(amount):.8g}"
+    return f"{'receive' if amount < 0 else 'owe'}{'' if plural else 's'} {format_amount(abs(amount), 8)}"
 
 
 def describe_bills(comparison: LedgerComparison) -> list[str]:
@@ -64,21 +65,24 @@ def describe_total(comparison: LedgerComparison) -> str:
     )
     if comparison.unchecked:
         return (
-            f"The bills sum to {total:.8g}; {format_count(comparison.unchecked, 'decision')} "
+            f"The bills sum to {format_amount(total, 8)}; {format_count(comparison.unchecked, 'decision')} "
             "cannot be balanced without the other participants' records"
         )
     if imbalance:
         kind = "surplus" if imbalance > 0 else "deficit"
-        return f"The bills sum to {total:.8g}, and the mechanism's {kind} is {abs(imbalance):.8g}"
-    return f"The bills sum to {total:.3g}"
+        size = format_amount(abs(imbalance), 8)
+        return f"The bills sum to {format_amount(total, 8)}, and the mechanism's {kind} is {size}"
+    return f"The bills sum to {format_amount(total, 3)}"
 
 
 def _describe_bill(member: str, bill: MemberBill, rebuilt_rows: int, *, has_records: bool) -> str:
     notes = (
         not has_records and "no records given",
-        rebuilt_rows and f"includes {bill.rebuilt:.8g} from {format_count(rebuilt_rows, 'rebuilt row')}",
-        bill.confirmed_by_others and f"includes {bill.confirmed_by_others:.8g} that only others confirmed",
-        bill.energy is not None and f"{bill.energy:.8g} kWh metered",
+        rebuilt_rows
+        and f"includes {format_amount(bill.rebuilt, 8)} from {format_count(rebuilt_rows, 'rebuilt row')}",
+        bill.confirmed_by_others
+        and f"includes {format_amount(bill.confirmed_by_others, 8)} that only others confirmed",
+        bill.energy is not None and f"{format_amount(bill.energy, 8)} kWh metered",
     )
     text = "; ".join(str(note) for note in notes if note)
     return f"{member} {format_debt(bill.due)}{f' ({text})' if text else ''}"

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal.interface.errors import format_name_list
 
@@ -40,7 +41,8 @@ def check_study(study: StudyResult, history: StudyHistory) -> Iterator[StudyChec
         claim = "in each decision they sum to 0, within the price of members x step"
         if total := history.statement.comparison.imbalance:
             kind = "surplus" if total > 0 else "deficit"
-            claim = f"in each decision they sum to its imbalance; in all, a {kind} of {abs(total):.5g}"
+            size = format_amount(abs(total), 5)
+            claim = f"in each decision they sum to its imbalance; in all, a {kind} of {size}"
         yield _check_within_tolerance(study, "payments", history.imbalances, claim, "their sum is")
     if not np.isnan(history.errors).all():
         claim = "the shares are within members x step of the optimum, by the agents' error bound"
@@ -58,7 +60,8 @@ def _check_capacity(study: StudyResult) -> StudyCheck:
     loads = [peak / pool if pool else peak and math.inf for peak, pool in zip(study.peak, pools, strict=True)]
     k = int(np.argmax(loads))
     resource = f" of {config.resources[k]}" if config.resource_count > 1 else ""
-    text = f"the devices' limits{resource} peaked at {study.peak[k]:.12g} of {pools[k]:.12g}"
+    peak, pool = format_amount(study.peak[k], 12), format_amount(pools[k], 12)
+    text = f"the devices' limits{resource} peaked at {peak} of {pool}"
     return StudyCheck("capacity", loads[k] <= 1 + _LIMIT_SUM_TOLERANCE, text)
 
 
@@ -112,7 +115,8 @@ def _check_chargers(study: StudyResult, history: StudyHistory) -> StudyCheck:
         "chargers",
         False,
         f"{len(faults):,} confirmed limits cannot be drawn, first {_format_start(study, k)}: {member} has "
-        f'{limit:.6g} and pauses below {min_power:.6g}; only "clearing" with a price_cap plans for min_power',
+        f"{format_amount(limit)} and pauses below {format_amount(min_power)}; "
+        'only "clearing" with a price_cap plans for min_power',
     )
 
 
@@ -122,7 +126,9 @@ def _check_demands(study: StudyResult, history: StudyHistory) -> StudyCheck:
     # that a share of this size delivers in one interval.
     tolerance = config.step * config.interval / 3600
     if short := [
-        f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > tolerance
+        f"{member} by {format_amount(energy)}"
+        for member, energy in history.shortfalls.items()
+        if energy > tolerance
     ]:
         faults.append(f"cars fall short of their energy: {format_name_list(short)}")
     if (failed := np.flatnonzero(history.infeasible)).size:

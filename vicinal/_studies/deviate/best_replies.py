@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from vicinal._base.amounts import format_amount
 from vicinal._studies.deviate.climb import Climb
 from vicinal._studies.deviate.coverage import describe_joint_changes, find_rough_spot
 from vicinal._studies.deviate.declared_domain import with_values
@@ -256,7 +257,7 @@ class BestReplies:
         stage = f"iteration {len(self._history)}" if self._history else "random start"
         for _ in steps:
             self._runs += 1
-            self._progress(f"{stage}: {name} gains {climb.gain:.3g}")
+            self._progress(f"{stage}: {name} gains {format_amount(climb.gain, 3)}")
 
     def _tolerated_gain(self, agent: str) -> float:
         return measure_tolerated_gain(self.trials, self.result, self._settings, agent)

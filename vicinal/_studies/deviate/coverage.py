@@ -7,6 +7,7 @@ import math
 from collections.abc import Generator, Sequence
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal._studies.deviate.declared_domain import with_values
 from vicinal._studies.deviate.domain_search import MAX_PAIRED_AMOUNTS, PROBE_FRACTION, list_pairs
@@ -46,8 +47,8 @@ def describe_open_question(trials: InputTrials, agent: str, gain: float, entry: 
     """Return the gap for a profitable report of which only the mechanism's author knows if it is possible."""
     false_values = format_values(trials.list_false_values(agent, entry))
     return (
-        f"{trials.name_of(agent)} gains {gain:.3g} with {false_values}, if that can be misreported; "
-        "override misreport to state the possible lies"
+        f"{trials.name_of(agent)} gains {format_amount(gain, 3)} with {false_values}, "
+        "if that can be misreported; override misreport to state the possible lies"
     )
 
 

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Unpack
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import choose_spelling, format_count
 from vicinal._studies.deviate.climb import FIRST_FACTOR, Climb
 from vicinal._studies.deviate.coverage import has_only_labels, list_search_gaps, list_search_notices
@@ -182,7 +183,9 @@ def describe_foreign_sign(finding: FalseInput, loaded: LoadedScenario) -> str | 
     name = loaded.labels.get(finding.agent, finding.agent)
     without = "nothing"
     if finding.sign_keeping_gain > finding.noise:
-        without = f"{finding.sign_keeping_gain:.3g} with {format_values(finding.sign_keeping_input)}"
+        without = (
+            f"{format_amount(finding.sign_keeping_gain, 3)} with {format_values(finding.sign_keeping_input)}"
+        )
     return f"no true input has the sign of {format_values(finding.input)}; without it, {name} gains {without}"
 
 
@@ -209,7 +212,7 @@ def search_scenario(
     for agent, climb in climbs.items():
         is_thorough = agent in chosen or climb.pays
         for _ in search_domain(trials, climb, searches.get(agent), runs, is_thorough=is_thorough):
-            progress(f"{agent} gains {climb.gain:.3g}")
+            progress(f"{agent} gains {format_amount(climb.gain, 3)}")
     if able and not any(climb.runs for climb in climbs.values()):
         raise UserError(f"{loaded.path}: no other private input is valid; {_advise_strategies()}")
     if runs is not None and not any(climb.pays for climb in climbs.values()):
@@ -312,7 +315,7 @@ def _change_numbers(
 
     def advance(agent: str, until: int) -> None:
         for _ in islice(steps[agent], until - climbs[agent].runs):
-            progress(f"{agent} gains {climbs[agent].gain:.3g}")
+            progress(f"{agent} gains {format_amount(climbs[agent].gain, 3)}")
 
     for agent in probed:
         advance(agent, min(_PROBE_RUNS, runs))
@@ -334,7 +337,7 @@ def _reshape_entries(
     ]
     for agent, climb in climbs.items():
         for _ in islice(climb.reshape(), limit - climb.runs):
-            progress(f"{agent} gains {climb.gain:.3g}")
+            progress(f"{agent} gains {format_amount(climb.gain, 3)}")
     if untried and not any(climb.pays for climb in climbs.values()):
         name = trials.base.labels.get(untried[0], untried[0])
         log_unchecked(
@@ -348,7 +351,7 @@ def _scan_grids(climbs: Sequence[Climb], runs: int, progress: Callable[[str], No
     for climb in climbs:
         if 0 < climb.runs < runs:
             for _ in islice(climb.scan_grid(), min(runs - climb.runs, GRID_RUNS)):
-                progress(f"{climb.agent} gains {climb.gain:.3g}")
+                progress(f"{climb.agent} gains {format_amount(climb.gain, 3)}")
 
 
 def search_domain(

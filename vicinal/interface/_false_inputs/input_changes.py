@@ -3,6 +3,8 @@
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
+from vicinal._base.amounts import format_amount
+
 # The relative distance at which a false number stays on one side of a rival's.
 _NEARLY = 1e-4
 # How far a false number lies outside the range of all agents' numbers, in widths of that range.
@@ -161,4 +163,4 @@ def format_value(value: object, digits: int = 6) -> str:
     if isinstance(value, list):
         items = [format_value(item, digits) for item in value]
         return items[0] if len(items) == 1 else f"[{', '.join(items)}]"
-    return f"{value:.{digits}g}" if isinstance(value, float) else str(value)
+    return format_amount(value, digits) if isinstance(value, float) else str(value)

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.amounts import format_amount
 from vicinal.interface._judging.coarse_answers import (
     CENTRAL_ACCURACY,
     OWN_SIZE_TOLERANCE,
@@ -62,11 +63,13 @@ def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stake
     """Return a sentence on the deficit or surplus, and a warning if a market price exceeds the cap."""
     # Round away the error of the taxes, which may also have the wrong sign.
     size = abs(imbalance) if abs(imbalance) > rules["stopping"]["tolerance"] * stakes.scale else 0.0
-    balance_text = f"a {'deficit' if imbalance < 0 else 'surplus'} of {size:.5g}"
+    balance_text = f"a {'deficit' if imbalance < 0 else 'surplus'} of {format_amount(size, 5)}"
     if not size:
         lines = ["the VCG taxes leave neither a deficit nor a surplus"]
     elif rules["payments"] == "vcg-balanced":
-        share_text = f"{'pays' if imbalance < 0 else 'gets back'} {size / len(stakes.utilities):.5g}"
+        share_text = (
+            f"{'pays' if imbalance < 0 else 'gets back'} {format_amount(size / len(stakes.utilities), 5)}"
+        )
         lines = [f"{balance_text} is shared equally: each agent {share_text}, which is included in its tax"]
     elif imbalance < 0:
         lines = [f"{balance_text} must be paid from outside"]
@@ -74,8 +77,9 @@ def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stake
         lines = [f"{balance_text} must go to someone outside; a refund would reward false inputs"]
     if stakes.highest_price > (cap := rules.get("price_cap", stakes.highest_price)):
         lines.append(
-            f"warning: a market price of {stakes.highest_price:.6g} exceeds environment.price_cap = "
-            f"{cap:.6g}, so an agent may be worse off than with its endowment"
+            f"warning: a market price of {format_amount(stakes.highest_price)} exceeds "
+            f"environment.price_cap = {format_amount(cap)}, so an agent may be worse off than with its "
+            "endowment"
         )
     return lines
 
@@ -119,7 +123,8 @@ def list_payment_checks(result: Result) -> Iterator[Check]:
     else:
         tolerance = max(result.payment_tolerance, CENTRAL_ACCURACY)
         count = f"{result.payment_agents:,} of {len(result.taxes):,} agents"
-        reason = f"largest distance from a central solve without the agent, relative to {scale:.3g}; {count}"
+        size = format_amount(scale, 3)
+        reason = f"largest distance from a central solve without the agent, relative to {size}; {count}"
         scope = "" if result.payment_agents == len(result.taxes) else f" of {count}"
         flaw = None if error <= tolerance else f"the tax of {result.payment_error_agent} is not its VCG tax"
         statement = f"the taxes{scope} are the central VCG taxes"
@@ -133,5 +138,5 @@ def list_payment_checks(result: Result) -> Iterator[Check]:
         value = f"{result.tax_sum:.1e}"
         yield measured(TAXES, error, _ROUNDING_TOLERANCE, f"their sum; {summary}", value=value, group=group)
     else:
-        value = f"{result.imbalance:.5g}"
+        value = format_amount(result.imbalance, 5)
         yield measured("imbalance", error, _ROUNDING_TOLERANCE, summary, value=value, group=group)

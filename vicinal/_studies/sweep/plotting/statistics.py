@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal._functions.answer_check import CONVERGENCE_MEASURES
 from vicinal._studies.sweep.options import (
     EXPECTED_COLUMN,
@@ -224,7 +225,7 @@ def describe_error_scale(rows: Sequence[dict[str, Any]]) -> str:
     scales = {row.get(SCALE_COLUMN) for row in rows if row.get(EXPECTED_COLUMN) and row["error"] is None}
     if scales <= {None, 1.0}:
         return ""
-    return f"relative to {scales.pop():.4g}" if len(scales) == 1 else "relative"
+    return f"relative to {format_amount(scales.pop(), 4)}" if len(scales) == 1 else "relative"
 
 
 def _format_range(counts: Sequence[float]) -> str:

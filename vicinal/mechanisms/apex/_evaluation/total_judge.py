@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal._base.amounts import format_amount
 from vicinal.interface._judging.missing_results import needs_all_results
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, inapplicable, measured
 from vicinal.interface.errors import format_name_list
@@ -163,7 +164,8 @@ def list_total_checks(result: Result) -> Iterator[Check]:
 
 
 def _list_recomputed_checks(result: Result) -> Iterator[Check]:
-    text = f"distance from the highest total score, {result.optimal_welfare:.9g}; only rounding is allowed"
+    highest = format_amount(result.optimal_welfare, 9)
+    text = f"distance from the highest total score, {highest}; only rounding is allowed"
     distance = abs(result.optimal_welfare - result.welfare)
     statement = "the total score is the highest that a recomputation finds"
     yield measured(EFFICIENCY, distance, result.resolution, text, statement=statement)

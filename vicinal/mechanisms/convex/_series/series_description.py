@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal.interface.errors import format_for_error, format_name_list
 
 if TYPE_CHECKING:
@@ -115,4 +116,4 @@ def _describe_amount(reading: Reading, mean: float, hours: float) -> tuple[str, 
 
 
 def _format_range(values: Sequence[float]) -> str:
-    return " to ".join(dict.fromkeys(f"{float(f'{x:.4g}'):.12g}" for x in (min(values), max(values))))
+    return " to ".join(dict.fromkeys(format_amount(x, 4) for x in (min(values), max(values))))

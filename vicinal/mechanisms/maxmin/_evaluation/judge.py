@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal.interface._judging.coarse_answers import OWN_SIZE_TOLERANCE
 from vicinal.interface._judging.comparison import relative_error
 from vicinal.interface._judging.missing_results import needs_all_results
@@ -113,7 +114,7 @@ def _find_agent_without_bottleneck(game: Game, amounts: Mapping[str, float]) -> 
         if not any(
             math.isclose(shares[i], highest[link], rel_tol=OWN_SIZE_TOLERANCE) for link in bottlenecks
         ):
-            return f"no full link explains why {i} gets {amounts[i]:.6g}"
+            return f"no full link explains why {i} gets {format_amount(amounts[i])}"
     return None
 
 
@@ -159,7 +160,7 @@ def list_checks(found: Result) -> Iterator[Check]:
         name = "least dominant share"
         limit = _FILLING_TOLERANCE
         text = "largest relative error of jobs under dominant resource fairness; only rounding is allowed"
-    yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
+    yield shown(name, found.welfare, f"{format_amount(found.optimal_welfare, 9)} at most", group=group)
     text += "; a full link must hold each agent back"
     yield measured(EFFICIENCY, found.off, limit, text, found.numbers.get("unmet_condition"), group=group)
     group = "guarantees"

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
+from vicinal._base.amounts import format_amount
 from vicinal.interface.errors import Problem
 from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
 from vicinal.mechanisms.network._evaluation.game_optimum import solve_game_optimum
@@ -92,7 +93,7 @@ def _find_floor_problem(
         return None
     agent = refused[0]
     floor, amount = contracts[agent].lowest, optimum.allocation[agent]
-    description = f"is {floor:g}, above agent {agent}'s optimal amount {amount:.6g}"
+    description = f"is {floor:g}, above agent {agent}'s optimal amount {format_amount(amount)}"
     return Problem("environment.floor", description, "at most that, or no such key")
 
 
@@ -116,9 +117,9 @@ def _describe_excessive_weights(rules: Mapping[str, object], excessive: Excessiv
     first = excessive.weights[0]
     value = f"is {rules[first]}"
     other_weights = "".join(f" and mechanism.{name} = {rules[name]}" for name in excessive.weights[1:])
-    incentive = f"gains {excessive.gain:.3g} by deviating from the equilibrium"
+    incentive = f"gains {format_amount(excessive.gain, 3)} by deviating from the equilibrium"
     if not excessive.gain:
-        incentive = f"loses {excessive.loss:.3g} by taking part in the equilibrium"
+        incentive = f"loses {format_amount(excessive.loss, 3)} by taking part in the equilibrium"
     limits = " and ".join(
         [
             f"at most {excessive.largest[first]}",

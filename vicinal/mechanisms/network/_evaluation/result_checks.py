@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from vicinal._base.amounts import format_amount
 from vicinal._base.spelling import format_count
 from vicinal.interface._judging.missing_results import list_unheard, needs_all_results
 from vicinal.interface.checks import (
@@ -85,7 +86,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         found.imbalance,
         outcome_measures.BALANCE_TOLERANCE,
         text,
-        value=f"{found.tax_sum:.1e}",
+        value=format_amount(found.tax_sum) if found.balance == "weak" else f"{found.tax_sum:.1e}",
         group=group,
         statement="the payments leave no deficit" if found.balance == "weak" else "",
     )
@@ -93,7 +94,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     # large as the run's tolerance. Refunds then depend on all demands and prices, which are only that
     # accurate.
     max_loss = max(NEGLIGIBLE_GAIN, found.tolerance if found.balance == "everywhere" else 0.0)
-    value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
+    value, text = format_amount(found.worst_payoff or 0.0, 3), "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():
         yield replace(inapplicable(name, reason), group=group)
     if found.worst_payoff is None:
