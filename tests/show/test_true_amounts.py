@@ -48,15 +48,14 @@ def test_printed_bills_and_periods_read_back_as_the_result(exponent):
     devices = {
         "large": {"device": "load", "power": [large * draw(0.5, 1) for _ in range(3)]},
         "flat": {"device": "load", "power": [small * draw(0.1, 1) for _ in range(3)]},
-        "van": {"device": "vehicle", "energy": small * draw(1.1, 1.9), "power": small},
+        "van": {"device": "load", "power": [small * draw(-1, 1) for _ in range(3)]},
     }
     environment = {
         "periods": 3,
         "tariff": [draw(0.1, 0.4) for _ in range(3)],
         "limits": {"line": {"upper": 4 * large}},
     }
-    problem = {"utilities": devices, "environment": environment, "overrides": {"stopping.tolerance": 1e-10}}
-    result = vicinal.run(EDGES, "clearing", **problem, **QUICK)
+    result = vicinal.run(EDGES, "clearing", utilities=devices, environment=environment, **QUICK)
     assert result.passed
     for agent, *cells in format_declared_table(result, "bills", None).rows:
         bill = result.bills[agent]

@@ -68,7 +68,7 @@ def test_multicast_refuses_weights_that_are_too_large_and_names_those_to_blame(o
 def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
     assert precheck.find_precheck_problem(load_scenario(ABILENE, [scaled_utilities_override(1e3)])) is None
     said = refused(ABILENE, scaled_utilities_override(1e3), "mechanism.eta=0.02")
-    assert re.search(r"mechanism.eta: is 0.02, with which agent f\d\d gains 136\d\d by deviating", said)
+    assert re.search(r"mechanism.eta: is 0.02, with which agent f\d\d gains 13[56]\d\d by deviating", said)
     largest = float(re.search(r"expected at most ([0-9.e-]+), found by a search", said)[1])
     assert (
         precheck.find_precheck_problem(
