@@ -135,7 +135,7 @@ def test_nodes_and_tables_write_numbers_alike(texts, trace, page, show):
     show(vicinal.run(nx.path_graph(inputs), keep, private=inputs, lockstep=True, trace=trace, plot=False))
     expected = list(texts.values())
     assert set(expected) <= set(page.evaluate("document.querySelector('#graph canvas').texts"))
-    assert read_column(page, "x") == [text.replace("1714", "1714.3") for text in expected]  # it has room
+    assert read_column(page, "x") == [text.replace("1714", "1714.25") for text in expected]  # it has room
     if trace:
         assert page.locator(".states td").all_inner_texts() == expected
 

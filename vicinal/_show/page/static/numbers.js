@@ -4,7 +4,7 @@
 export const FLOAT32_DIGITS = 7;
 const FLOAT64_DIGITS = 15;
 const TYPED_DIGITS = 12; // a limit with more digits than this has been computed, as a third is
-const CELL_DIGITS = 5; // tables ask for at least so many digits, and their exact values also keep hundredths
+const CELL_DIGITS = 5; // tables ask for at least so many digits, and also keep the hundredths that are known
 const SMALLEST_PLAIN = 1e-4; // as in Python
 // Rounding noise is below this part of the values beside it. It is also small in itself, or else one agent that
 // diverges would make all others read as 0. Both numbers are arbitrary.
@@ -29,8 +29,8 @@ export function formatValue(value, { digits = 4, beside = 0, isExact = false } =
   const isPlain = (size >= SMALLEST_PLAIN && size < 10 ** knownDigits) || (isExact && Number.isSafeInteger(value));
   if (!isPlain) return Number(value.toPrecision(digits)).toExponential().replace("e+", "e");
   const wholeDigits = String(Math.trunc(size)).length;
-  const decimals = isExact && digits >= CELL_DIGITS && size >= 1 ? 2 : 0;
-  return String(Number(value.toPrecision(Math.max(digits, wholeDigits + decimals))));
+  const decimals = digits >= CELL_DIGITS && size >= 1 ? 2 : 0;
+  return String(Number(value.toPrecision(Math.max(digits, wholeDigits, Math.min(wholeDigits + decimals, knownDigits)))));
 }
 
 /**
