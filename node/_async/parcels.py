@@ -9,7 +9,7 @@ from typing import Any
 from vicinal.broker import codec
 
 # A call and its reply carry (the call's id, whether it is the reply) as `direct`, so that the body stays as
-# the user wrote it. A reply therefore ends with this byte, which is True.
+# the user wrote it. A reply therefore ends with this byte, which is True. So does a channel's message.
 _END_OF_REPLY = 0xC3
 _START_OF_TAGS = b"vicinal:"
 

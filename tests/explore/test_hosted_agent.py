@@ -146,7 +146,7 @@ async def wait_for_goodbye(node):
 
 async def test_an_agent_that_has_ended_waits_for_no_message(tmp_path):
     process = Process(wait_for_goodbye, **started(tmp_path))
-    await process.run(until=lambda: process.agent._port._readers)
+    await process.run(until=lambda: process.agent._port.inbox.readers)
     (task,) = process.agent._tasks._pending
     process.agent.leave_permanently()
     await asyncio.wait([task], timeout=30)

@@ -220,6 +220,7 @@ def test_finished_tasks_timers_and_reads_are_forgotten():
                 async with asyncio.timeout(3600):
                     await asyncio.create_task(asyncio.wait_for(node.receive(), 0.01))
         parts = [getattr(node._port, name) for name in node._port.__slots__]
+        parts += [node._port.inbox.readers]
         parts += vars(asyncio.get_running_loop()).values()
         return max(len(part) for part in parts if isinstance(part, list | dict))
 

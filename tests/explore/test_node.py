@@ -24,7 +24,7 @@ def test_a_node_has_exactly_the_documented_members():
 
     members = "id neighbours in_neighbours private rules send broadcast receive parse time random store state"
     members += " record operation in_edges out_edges attributes"
-    members += " call reply neighbors saved"
+    members += " call reply neighbors saved channel"
     assert Simulation(PAIR, agent).run().results["a"] == set(members.split())
 
 

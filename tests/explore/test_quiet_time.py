@@ -143,7 +143,7 @@ def test_cancelled_readers_do_not_pile_up():
                 try:
                     await asyncio.wait_for(node.receive(), seconds)
                 except TimeoutError:
-                    node.state["most"] = max(node.state.get("most", 0), len(node._port._readers))
+                    node.state["most"] = max(node.state.get("most", 0), len(node._port.inbox.readers))
 
         await asyncio.gather(*(listen(math.sqrt(k)) for k in (2, 3, 5)))
 

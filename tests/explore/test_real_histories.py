@@ -58,7 +58,8 @@ def test_a_stored_run_is_checked_again_from_its_history(tmp_path, capsys):
     assert main(["check", str(run)]) == 0
     file = run / "history.msgpack"
     data = file.read_bytes()
-    file.write_bytes(data[:-1] + b"\x07")  # the last byte is the result of the read
+    result_of_read = data.rindex(b"result") + len(b"result")
+    file.write_bytes(data[:result_of_read] + b"\x07" + data[result_of_read + 1 :])
     assert main(["check", str(run)]) == 1
     assert "read() -> 7" in capsys.readouterr().out
     file.write_bytes(data[:-1])

@@ -54,6 +54,7 @@ def to_user_config(config: AgentConfig) -> AgentConfig:
         _wire_format=wire,
         # Where nothing is recorded, a long estimate needs no expected answer.
         _sends_long_estimates=sends_long_estimates(config.rules) or not config.record_every,
+        _has_expected_answer=bool(config.rules.get(REPORTS_ESTIMATE)),
     )
 
 

@@ -91,6 +91,6 @@ def test_only_a_stored_run_in_processes_that_asked_for_it_has_a_history(tmp_path
 
 
 def test_a_history_of_a_later_format_is_refused(tmp_path):
-    (tmp_path / "history.msgpack").write_bytes(codec.pack({"format": 4, "operations": []}))
-    with pytest.raises(UserError, match="format 4"):
+    (tmp_path / "history.msgpack").write_bytes(codec.pack({"format": 5, "operations": []}))
+    with pytest.raises(UserError, match="format 5"):
         read_history(tmp_path)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._base.tasks import cancel_and_wait
 from vicinal.broker import codec, topics
 from vicinal.broker.workload import Workload
-from vicinal.node._async.port import MESSAGE_KIND, describe_body
+from vicinal.node._async.port import NODE_KINDS, describe_body
 from vicinal.node._process.async_agents.connected.agent import SILENCE_SECONDS
 from vicinal.node._process.connection import ReconnectingConnection
 from vicinal.node._process.displacement import TRIALS_OF_NEWCOMER
@@ -92,7 +92,7 @@ def _describe_unescaped(topic: str, payload: bytes, names: Mapping[str, str], ne
         message = codec.decode(payload, _ANY_SIZE)
     except topics.BadTopic, codec.Malformed:
         return unreadable
-    if message.kind != MESSAGE_KIND:
+    if message.kind not in NODE_KINDS:
         return unreadable
     body = describe_body(message, _rebuild_for_display)[: 2 * _MAX_LINE_CHARACTERS]
     sender = names.get(place.src, place.src)

@@ -25,7 +25,7 @@ class Moment(NamedTuple):
 class Span(NamedTuple):
     """An operation of an agent, with the ``Operation.called`` and ``returned`` that give its two ends.
 
-    An open operation has no result, and ends where its agent calls the next one, if any.
+    An open operation has no result, and ends where its agent calls the next one on that channel, if any.
     """
 
     agent: str
@@ -53,7 +53,8 @@ def find_span(operation: Operation, agent: str, history: Sequence[Operation]) ->
     call = describe_call(operation)
     if operation.returned is not None:
         return Span(agent, call, f"{operation.result!r:.60}", operation.called, operation.returned)
-    later = (op.called for op in history if op.agent == operation.agent and op.called > operation.called)
+    own = (op for op in history if op.agent == operation.agent and op.channel == operation.channel)
+    later = (op.called for op in own if op.called > operation.called)
     return Span(agent, call, None, operation.called, next(later, math.inf))
 
 

@@ -168,8 +168,8 @@ def _find_word(message_kind: Hashable) -> str | None:
 
 def _view_store_and_state(incarnation: Incarnation) -> _View:
     view: _View = {("stored", key): value for key, value in incarnation.port.stored.items()}
-    if isinstance(incarnation.node.state, dict):
-        for key, value in incarnation.node.state.items():
+    if isinstance(state := incarnation.node._flatten_state(), dict):
+        for key, value in state.items():
             view["set", key] = value if type(value) in _SCALARS else _summarise(value)
     return view
 

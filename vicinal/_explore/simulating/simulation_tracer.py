@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal._explore.setup import list_edges
 from vicinal.broker import codec
 from vicinal.node._async.async_tracer import AsyncTracer
-from vicinal.node._async.port import MESSAGE_KIND
+from vicinal.node._async.port import NODE_KINDS
 from vicinal.node._driver.tracer import pool_shares
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ _INSTANT_SECONDS = 1e-6  # a search uses shorter cuts to lose single messages
 
 def is_from_socket(payload: bytes) -> bool:
     """Return whether a message is a datagram or a segment under ``intercept``, which a trace leaves out."""
-    return codec.decode_checked(payload).kind != MESSAGE_KIND
+    return codec.decode_checked(payload).kind not in NODE_KINDS
 
 
 class SimulationTracer:

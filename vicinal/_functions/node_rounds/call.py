@@ -12,7 +12,7 @@ from vicinal._functions.node_rounds.driver import FunctionDriver
 from vicinal._functions.node_rounds.interval import WORKING_SHARE, Interval
 from vicinal._functions.node_rounds.links import Links
 from vicinal._functions.node_rounds.terms import state_terms
-from vicinal._functions.node_rounds.turns import find_timetable, read_turns
+from vicinal._functions.node_rounds.turns import find_timetable, read_turns, require_one_channel_per_task
 from vicinal.node._arrays.references import copy_with_arrays
 from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node._values.config_copies import copy_config
@@ -77,7 +77,8 @@ async def run_rounds(
     Raises:
         TimeoutError: if there is no result in this interval. It says whom the agent waited for, and why.
         TypeError, ValueError: at once, for a mechanism, masked sums, one-way edges or ``node.parse``, and
-            for calls that do not fit the node's ``turns``.
+            for calls that do not fit the node's ``turns``, or that one task makes on several channels.
+        RuntimeError: if another task receives from the node during the rounds. Pass a ``channel`` instead.
         Exception: that of the function, or for a message that ``vicinal.run`` would refuse. There is no
             ``config.world``.
 
@@ -101,6 +102,7 @@ async def run_rounds(
     every, patience = _read_times(every, patience)
     rules = _pack_copy(dict(node.rules), "node.rules")
     turns = read_turns(quantity, turns)
+    require_one_channel_per_task(node)
     timetable = find_timetable(node, turns)
     clock = node._read_common_clock()
     number = timetable.find_next_interval(clock(), every, quantity, turns)
@@ -113,13 +115,11 @@ async def run_rounds(
     )
     interval = Interval(node, links)
     await interval.wait_for_start()
-    if node._count_readers():
-        raise RuntimeError(
-            f"another task of agent {node.id} is receiving from its node; expected run_rounds to get all "
-            "messages, so make its calls one after another, or give it a node in a network of its own"
-        )
     private = _pack_copy(node.private, "node.private")
-    with timetable.take_interval(terms, clock):
+    with (
+        node._reading_alone("run_rounds", 'run_rounds(node.channel("rounds"), ...)'),
+        timetable.take_interval(terms, clock),
+    ):
         await interval.call_roll(patience)
         config = _configure_function(node, links, private, rules, number)
         value = await FunctionDriver(node, interval, FunctionAgent(config, None, function=function)).run()

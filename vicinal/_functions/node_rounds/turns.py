@@ -3,6 +3,7 @@
 A node that restarts has forgotten which call was due. The clock tells it, so it is in step again at once.
 """
 
+import asyncio
 import contextlib
 import math
 from collections.abc import Callable, Iterator, Sequence
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
     from vicinal.node._async.node import Node
 
 _TIMETABLES: WeakKeyDictionary[Node, Timetable] = WeakKeyDictionary()
+# For each node, the channel on which each task has made its first call.
+_CHANNELS: WeakKeyDictionary[Node, WeakKeyDictionary[object, str]] = WeakKeyDictionary()
 
 
 def read_turns(quantity: object, turns: Sequence[str] | None) -> list[str]:
@@ -25,6 +28,16 @@ def read_turns(quantity: object, turns: Sequence[str] | None) -> list[str]:
     if not (isinstance(turns, list | tuple) and turns.count(quantity) == 1):
         raise ValueError(f"run_rounds: got turns={turns!r:.100}; expected a list that has {quantity!r} once")
     return list(turns)
+
+
+def require_one_channel_per_task(node: Node) -> None:
+    """Refuse a task that alternates between channels, because no clock tells it which is due."""
+    channels = _CHANNELS.setdefault(node._find_root(), WeakKeyDictionary())
+    if channels.setdefault(asyncio.current_task(), node._channel_name) != node._channel_name:
+        raise ValueError(
+            f"run_rounds: a task of agent {node.id} calls it on two channels, which would not keep in step "
+            "after a restart; expected a task for each channel, or one channel and turns="
+        )
 
 
 def find_timetable(node: Node, turns: list[str]) -> Timetable:

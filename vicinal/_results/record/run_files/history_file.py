@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._loading.loaded_scenario import LoadedScenario
 
 HISTORY_FILE = "history.msgpack"
-_FORMAT = 3  # format 2 has fewer types of values, and is read alike
+_FORMAT = 4  # format 3 has no channels, and format 2 also fewer types of values. Both are read alike
 _CONTAINERS_OF_FORMAT_1: dict[str, Callable[[Any], Any]] = {"list": list, "tuple": tuple, "dict": dict}
 
 
