@@ -28,6 +28,7 @@ class NamedValues:
         notes: notices for the user, added while the rows are matched.
         follows_graph: whether a position counts agents in the order of ``ids``, and not by ascending id.
         is_file: whether the table comes from a file, of which a scenario can select columns.
+        key: the table's name in error messages.
         columns: all names, in order of first appearance, or ascending if they are 0, 1, ... or 1, 2, ...
     """
 
@@ -37,6 +38,7 @@ class NamedValues:
     notes: list[str] = field(default_factory=list)
     follows_graph: bool = field(default=False, kw_only=True)
     is_file: bool = field(default=False, kw_only=True)
+    key: str = field(default="utilities", kw_only=True)
     columns: list[str] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -55,7 +57,8 @@ class NamedValues:
         Raises:
             Invalid: if the row has an unknown name or lacks a value.
         """
-        row, place = self.rows[agent], self.places[agent]
+        row = self.rows[agent]
+        place = f"{self.places[agent]}: " if self.places[agent] else ""
         if len(self.columns) == len(names) and row.keys() != set(names):
             names = _sort_numbered_columns(self.columns, 0) or names
         if unmatched := row.keys() - set(names):
@@ -67,12 +70,12 @@ class NamedValues:
             row = renamed if len(renamed) == len(row) else row
         if unknown := sorted(row.keys() - set(names)):
             expected = f"one of {format_name_list(names)}{did_you_mean(unknown[0], names)}"
-            raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)
+            raise invalid(self.key, f"{place}unknown name {unknown[0]!r}", expected)
         if missing := [name for name in names if name not in row]:
             expected = f"a value for each of {format_name_list(names)}"
             if self.is_file:
                 expected += ". If a column is not needed, list the others in utilities.columns"
-            raise invalid("utilities", f"{place}: no value for {format_name_list(missing)}", expected)
+            raise invalid(self.key, f"{place}no value for {format_name_list(missing)}", expected)
         return [row[name] for name in names]
 
     def ordered_rows(self, names: Sequence[str] | None = None) -> dict[str, list[object]]:
@@ -83,7 +86,7 @@ class NamedValues:
         if not names and self.rows_differ_in_columns:
             if unnamed := [place for agent, place in self.places.items() if agent not in self.rows]:
                 got = f"{unnamed[0]}: values without names, and the other rows differ in their order"
-                raise invalid("utilities", got, "names in every row")
+                raise invalid(self.key, got, "names in every row")
             self.notes.append(f"values were matched by name, in the order {format_name_list(self.columns)}")
         return matched
 
@@ -124,7 +127,7 @@ class NamedValues:
         for agent, row in rows.items():
             if len(row) < len(self.rows[agent]):
                 got = f"{self.places[agent]}: an agent is named both by its node and by its id"
-                raise invalid("utilities", got, "one value for each agent")
+                raise invalid(self.key, got, "one value for each agent")
         return NamedValues(rows, self.places, notes=self.notes, is_file=self.is_file)
 
 
@@ -135,33 +138,3 @@ def _sort_numbered_columns(names: Sequence[str], start: int) -> list[str]:
     prefix = "".join(names[0].rpartition(".")[:2]) if names else ""
     numbered = [f"{prefix}{start + k}" for k in range(len(names))]
     return numbered if set(numbered) == set(names) else []
-
-
-def order_parameters_by_good(
-    tables: dict[str, object], places: Mapping[str, str], goods: Sequence[str] | None
-) -> None:
-    """Replace each utility parameter that is given as a dict from good to value with a list in the order of
-    ``goods``. This modifies ``tables`` in place.
-
-    Args:
-        tables: agent -> the parameters of its utility.
-        places: as in ``NamedValues``.
-        goods: their names, in order; None if the scenario does not name them.
-    """
-    locations = {
-        f"{places[agent]}, {key}": (table, key)
-        for agent, table in tables.items()
-        if isinstance(table, dict)
-        for key, value in table.items()
-        if isinstance(value, dict)
-    }
-    named = NamedValues(
-        {place: table[key] for place, (table, key) in locations.items()},
-        {place: place for place in locations},
-    )
-    matched = named.ordered_rows(goods)
-    if not goods and named.rows_differ_in_columns:
-        got = f"the goods {format_name_list(named.columns)} appear in different orders"
-        raise invalid("utilities", got, "one order in every row, or capacities={name: amount}")
-    for place, (table, key) in locations.items():
-        table[key] = matched[place]

@@ -46,6 +46,14 @@ class PrivateTypesEnvironment(Environment):
     capacity_rule = "capacity"
     capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
 
+    def _list_named_keys(self, data: Mapping[str, Any]) -> Mapping[tuple[str, ...], object]:
+        paths = [
+            ("environment", "prior"),
+            ("environment", "counts"),
+            ("environment", "weather", "*", "prior"),
+        ]
+        return dict.fromkeys(paths, data["environment"].get("types"))
+
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[str, object]:
         from vicinal.mechanisms.fair._scenario.types_from_utilities import derive_types_from_utilities
 
