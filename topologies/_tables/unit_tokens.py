@@ -113,6 +113,7 @@ _SPELLINGS = (
     (r"(?i)\b(?:an?|each|every) (?=second|minute|hour|day|week|month|year|way|direction)", "/"),
     (r"(?i)\btime step", "step"),
     (r"(?i)\bhalf[- ]hour", "hh"),
+    (r"(?i)\bquarter[- ]hour\b|\bviertelstunde\b|\b1/4 ?h\b", "15 min"),
     (r"\bGBp\b|\b(?:c|cts? ?)€", "ct"),
     (r"(?:(?<=[(\[])|\bin )[mM]n\b", "million"),  # elsewhere it is Minnesota
     (r"\bm\^?-2\b", "/m2"),
@@ -122,6 +123,7 @@ _TOKEN = re.compile(
     rf"""(?P<SIZE>(?<![\w.,\#/'-])\d+(?:[.,]\d+)?(?i:[km]?wh?)\b)
     | (?i:\b(?:m[23](?!\d)|o&m|c-rate|must[- ]run|{_PHASES}\b))  # words with digits or punctuation
     | [kM][$€£]
+    | (?<=/)\((?i:[kmgt]j|(?:k|mm)?btu)/h\)  # one divisor, as in EUR/(GJ/h)
     | °?[^\W\d]+
     | (?P<EXPONENT>(?<=[^\W\d]|\))(?:\^|\^?-(?=[12]))?[12](?![\d.,]\d|\d))
     | (?P<NUMBER>['’]?\d+(?:[.,'’^]\d+|[ ]000|e\d)*)
@@ -214,6 +216,8 @@ def read_symbol(token: str) -> Symbol:
 
 
 def _read_watts(token: str) -> Symbol | None:
+    if token.endswith("/h)") and (energy := _read_watts(token[1:-3])):
+        return Symbol(f"({energy.name}/h)", POWER, energy.size)
     if name := next((name for name in _JOULES if re.fullmatch(f"{name}(?:(?<=u)s)?", token, re.I)), ""):
         return Symbol(name, ENERGY, _JOULES[name] / 3600)
     if not (match := _WATT.fullmatch(token)):
