@@ -13,6 +13,7 @@ import pytest
 import vicinal
 from tests.show.page.conftest import WAIT
 from vicinal._cli.entry_point import main
+from vicinal._results.record.journal.events import read_events
 
 pytestmark = [pytest.mark.browser, pytest.mark.extended("runs agents, and drives a browser")]
 
@@ -137,3 +138,46 @@ def test_after_an_exception_its_agent_has_failed_and_the_others_have_ended(virtu
     assert page.locator("#diagram .time").last.is_visible()
     page.keyboard.press("Home")
     eyes.until("!/failed|ended/.test(document.querySelector('.table tbody').textContent)")
+
+
+SLOW = """
+import pathlib, time, networkx as nx, vicinal
+
+def step_slowly(config):
+    yield vicinal.Say(0, record={"k": 0})
+    if config.agent == "stuck":
+        time.sleep(60)
+    while True:
+        time.sleep(2)  # so Ctrl-C comes long after the last sign of life
+        if pathlib.Path("run/events.jsonl").exists():
+            pathlib.Path("stepping").touch()
+        time.sleep(0.5)
+        yield vicinal.Say(1)
+
+if __name__ == "__main__":
+    graph = nx.union(nx.path_graph("ab"), nx.empty_graph(["stuck"]))
+    vicinal.run(graph, step_slowly, hosts=3, out="run")
+"""
+
+
+@pytest.mark.processes
+@pytest.mark.skipif(sys.platform == "win32", reason="sends SIGINT")
+def test_ctrl_c_makes_nobody_fall_silent_and_keeps_an_earlier_silence(eyes):
+    Path("slow.py").write_text(SLOW)
+    with subprocess.Popen(
+        [sys.executable, "slow.py"],
+        stderr=subprocess.DEVNULL,
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler) and None,
+    ) as process:
+        try:
+            while not Path("stepping").exists():
+                assert process.poll() is None
+                eyes.page.wait_for_timeout(30)
+            process.send_signal(signal.SIGINT)
+            process.wait(WAIT)
+        finally:
+            process.kill()
+    assert [(x["kind"], x["agents"]) for x in read_events(Path("run"))] == [("silent", ["stuck"])]
+    open_saved(eyes, "run")
+    assert_states(eyes, ["ended", "ended", "silent"])
+    assert eyes.page.inner_text("#events").count("fell silent") == 1

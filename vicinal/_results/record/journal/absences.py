@@ -85,7 +85,7 @@ class AbsenceLog(RunEventLog):
         self._log_absence(DOWN, what_happened, agents)
 
     async def watch_for_silence(self) -> None:
-        """Call ``poll`` regularly, until cancelled."""
+        """Call ``poll`` regularly. Cancel this before the run stops its processes, or stops listening."""
         while True:
             await asyncio.sleep(POLL_SECONDS)
             self.poll()
