@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from vicinal._base.system.portability import is_running, lock_file
+from vicinal._base.system.portability import is_file_locked, is_running, lock_file
 from vicinal._cli import standard_streams
 
 COMMANDS = """
@@ -127,8 +127,11 @@ def test_a_file_lock_is_exclusive_until_released(posix, tmp_path, monkeypatch):
     if not posix:
         monkeypatch.delattr(os, "fork")
     for _ in range(2):
-        with lock_file(tmp_path / "file"), pytest.raises(BlockingIOError), lock_file(tmp_path / "file"):
-            pass
+        assert not is_file_locked(tmp_path / "file")
+        with lock_file(tmp_path / "file"):
+            assert is_file_locked(tmp_path / "file")
+            with pytest.raises(BlockingIOError), lock_file(tmp_path / "file"):
+                pass
 
 
 def test_a_process_that_has_exited_is_not_running_even_before_it_is_reaped():

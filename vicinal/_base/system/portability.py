@@ -86,15 +86,39 @@ def lock_file(path: Path) -> Iterator[None]:
 
     with contextlib.ExitStack() as stack:
         try:
-            database = sqlite3.connect(
-                path.with_name(f".{path.name}.lock"), timeout=0, check_same_thread=False
-            )
+            database = sqlite3.connect(_name_lock_database(path), timeout=0, check_same_thread=False)
             stack.callback(database.close)
             database.execute("BEGIN EXCLUSIVE")
         except sqlite3.Error as error:
             code = errno.EAGAIN if error.sqlite_errorcode == sqlite3.SQLITE_BUSY else errno.EIO
             raise OSError(code, str(error), str(path)) from None
         yield
+
+
+def is_file_locked(path: Path) -> bool:
+    """Return whether someone holds ``lock_file``. This creates no file, but blocks that lock for a moment."""
+    if is_posix():
+        import fcntl
+
+        try:
+            with path.open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+        return False
+    import sqlite3
+
+    address = f"{_name_lock_database(path).absolute().as_uri()}?mode=ro"
+    try:
+        with contextlib.closing(sqlite3.connect(address, timeout=0, uri=True)) as database:
+            database.execute("SELECT 1 FROM sqlite_master")
+    except sqlite3.Error as error:
+        return error.sqlite_errorcode == sqlite3.SQLITE_BUSY
+    return False
+
+
+def _name_lock_database(path: Path) -> Path:
+    return path.with_name(f".{path.name}.lock")
 
 
 def allow_busy_wakeup_socket() -> None:

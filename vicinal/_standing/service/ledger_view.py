@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from vicinal._base.system.folder_lock import is_folder_locked
 from vicinal._standing.adapters.bids import hash_json_data
 from vicinal._standing.member.ledger import Ledger, LedgerError
 from vicinal._standing.member.limits import KEPT_INTERVALS
@@ -187,6 +188,7 @@ class LedgerView:
             "interval": ledger.interval,
             "resources": ledger.resources,
             "simulated": simulated,
+            "running": is_folder_locked(file.parent),
             "totals": asdict(self._totals[file][1].update(ledger, newest)),
             "oldest": oldest and oldest.number,
             "last": newest if until is None else min(until, newest),
