@@ -117,12 +117,15 @@ def resolve_link_network(
 
 
 def _describe_route(graph: nx.Graph, flow: FlowSection, path: Sequence[str]) -> FlowRoute:
-    return {
+    route: FlowRoute = {
         "nodes": [key_to_json(graph.nodes[name]["node"]) for name in path],
         "capacities": [graph.get_edge_data(a, b)["capacity"] for a, b in itertools.pairwise(path)],
         "coefficient": flow.coefficient,
         "directed": graph.is_directed(),
     }
+    if points := {name: graph.nodes[name]["pos"] for name in path if "pos" in graph.nodes[name]}:
+        route["pos"] = points
+    return route
 
 
 def _resolve_links(

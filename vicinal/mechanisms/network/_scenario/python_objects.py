@@ -6,6 +6,7 @@ from typing import Any
 import networkx as nx
 
 from vicinal.interface.errors import format_got, invalid
+from vicinal.mechanisms.network._scenario.backbone import select_points
 from vicinal.topologies._files.edge_lists import find_direction_column, read_directions
 from vicinal.topologies._files.table_loading import normalise_name
 from vicinal.topologies._python_api.edge_sources import read_edge_table
@@ -80,6 +81,8 @@ def _list_graph(graph: nx.Graph) -> dict[str, Any]:
     one_way = graph.is_directed()
     edges = [[a, b, _select_scalars(table), one_way] for a, b, table in graph.edges(data=True) if a != b]
     listed: dict[str, Any] = to_builtin_types({"nodes": list(graph), "edges": edges})
+    if points := select_points({str(node): to_builtin_types(pos) for node, pos in graph.nodes(data="pos")}):
+        listed["pos"] = points
     return listed | {"multigraph": graph.is_multigraph()}
 
 
