@@ -6,6 +6,7 @@ The spellings of a count and of a list of names are here too.
 
 import json
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -65,6 +66,11 @@ def format_count(count: int, noun: str) -> str:
     if noun.endswith("y") and noun[-2] not in "aeou":
         return f"{count:,} {noun[:-1]}ies"
     return f"{count:,} {noun}{'es' if noun.endswith(('s', 'x', 'ch')) else 's'}"
+
+
+def shorten_to_headline(error: str) -> str:
+    """Return the first line of an error. One that only announces the next, with a colon, includes it."""
+    return re.sub(r":\s*\n\s*", ": ", error.strip()).partition("\n")[0]
 
 
 def format_name_list(names: Sequence[object], most: int = 8) -> str:

@@ -43,7 +43,10 @@ def recorded(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def served() -> Iterator[Callable[..., str]]:
-    """Yield a function that starts ``vicinal page`` with the given arguments and returns its URL."""
+    """Yield a function that starts ``vicinal page`` with the given arguments and returns its URL.
+
+    Its attribute ``processes`` lists the servers.
+    """
     pytest.importorskip("uvicorn")
     processes: list[subprocess.Popen[str]] = []
 
@@ -69,6 +72,7 @@ def served() -> Iterator[Callable[..., str]]:
         assert found, line
         return found[1]
 
+    serve.processes = processes
     yield serve
     for process in processes:
         process.send_signal(signal.SIGTERM)

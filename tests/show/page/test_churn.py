@@ -1,5 +1,6 @@
 """Test in Chromium that the views of a trace show who is absent, and claim no presence that is not known."""
 
+import contextlib
 import json
 import time
 from pathlib import Path
@@ -8,6 +9,7 @@ import networkx as nx
 import pytest
 
 import vicinal
+from tests.show.page.test_endings import assert_states, open_saved
 from vicinal._results.record.journal.events import read_events
 from vicinal._results.record.run_files.directory import mark_run_live
 
@@ -139,3 +141,25 @@ def test_absence_outranks_silence_in_every_part_of_the_page(trace, eyes):
             heads = page.locator(".states tbody th").all_inner_texts()
             assert heads == [f"{i} {state}" for i, state in enumerate(states)]
     assert min(map(len, result.present[1 : ROUNDS - 1])) < 5
+
+
+def greet_and_fail(config):
+    for _ in range(ROUNDS):
+        yield vicinal.Say(1, record={"x": 1})
+    if config.agent == 4 and config.rules["fails"]:
+        raise ValueError("no result")
+    return 1
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_final_states_are_the_same_with_and_without_a_trace(fails, eyes):
+    options = {"links": CHURN, "rules": {"fails": fails}, "lockstep": True, "plot": False}
+    for trace in (False, True):
+        with pytest.raises(vicinal.RunFailed) if fails else contextlib.nullcontext():
+            vicinal.run(nx.cycle_graph(5), greet_and_fail, trace=trace, out=f"run-{trace}", **options)
+        result = vicinal.open_run(f"run-{trace}")
+        assert len(result.present[-1]) < 4
+        open_saved(eyes, f"run-{trace}")
+        eyes.page.keyboard.press("End")
+        assert_states(eyes, ["ended"] * 4 + ["failed"] if fails else ["done" for _ in result.values])
+        assert "absent" not in eyes.page.inner_text(".states")

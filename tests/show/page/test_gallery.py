@@ -4,8 +4,8 @@ import asyncio
 import json
 import os
 import shutil
+from pathlib import Path
 from types import SimpleNamespace
-from typing import TYPE_CHECKING
 
 import pytest
 
@@ -18,9 +18,6 @@ from vicinal._results.record.run_files.directory import mark_run_ended, mark_run
 from vicinal._show.page import event_stream, gallery, run_follower
 from vicinal._show.page.frames import ConvergenceTarget, FrameBuffer
 from vicinal._show.page.gallery import RunGallery, convergence_curve
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 @pytest.fixture
@@ -66,7 +63,7 @@ async def test_runs_are_opened_by_their_names_and_nothing_else_is(folder: Path) 
         assert (status, json.loads(body)["agents"]) == (200, 9)
         _, _, body = await ask(port, "/runs/kept/distance")
         distance = json.loads(body)
-        assert distance["of"] == "error"
+        assert distance["measure"] == "Relative distance of allocation from its target"
         assert distance["values"][-1] < 1e-6 < distance["values"][0]
         status, _, body = await ask(port, "/runs/other/run")
         assert (status, b"format 99" in body) == (422, True)
@@ -88,6 +85,13 @@ def test_a_row_follows_its_run_from_start_to_end(folder: Path) -> None:
     assert read_state(1) == "cut"  # a runner that is killed does not touch its directory
     write_failure(run_dir)
     assert read_state(2) == "failed"
+
+
+@pytest.mark.extended("loads many old runs")
+def test_a_market_of_version_0_1_is_listed_with_its_distance_as_an_amount() -> None:
+    rows = RunGallery(Path(__file__).parents[2] / "released/1993e9b/runs").summary_rows()
+    markets = [row for row in rows if row["mechanism"] == "proportional"]
+    assert {("distance" in row, "relative_distance" in row) for row in markets} == {(True, False)}
 
 
 def test_only_runs_of_async_agents_are_listed_without_rounds(recorded: Path, tmp_path: Path) -> None:
@@ -219,7 +223,7 @@ def test_an_exact_run_ends_lowest_and_the_list_keeps_its_ticks(folder, served, e
     for order in ("ascending", "descending"):
         page.click("#runs th:text('rounds')")
         assert page.get_attribute("#runs th:text('rounds')", "aria-sort") == order
-        assert page.locator("#runs tbody td:nth-child(6)").all_inner_texts()[-3:] == ["–"] * 3
+        assert page.locator("#runs tbody td:nth-child(6)").all_inner_texts()[-1] == "–"
     page.fill("#find", "failed")
     assert {"broken", "failed"} <= set(page.locator("#runs a").all_inner_texts()) - {"kept"}
 
@@ -233,7 +237,7 @@ def test_the_curve_of_a_live_run_is_fetched_again(folder, served, eyes) -> None:
     page.evaluate(READ_CURVES)
     read_row(eyes, "cut").locator("input").click()
     page.wait_for_selector("body[data-compared='1']")
-    longer = {"of": "error", "rounds": [0, 1], "values": [1, 0.125]}
+    longer = {"measure": "Distance", "by": "round", "positions": [0, 1], "values": [1, 0.125]}
     page.route("**/distance?*", lambda route: route.fulfill(json=longer))
     eyes.until("window.ends[0] === 0.125")
 
@@ -258,7 +262,7 @@ def test_an_empty_list_fills_and_shows_a_failed_runs_reason_and_curve(tmp_path, 
     read_row(eyes, "crashed").locator("input").click()
     page.wait_for_selector("body[data-compared='1']")
     assert page.evaluate("window.ends") == [2**-3]
-    assert "largest |level|" in page.inner_text("#keys")
+    assert "Largest |level|" in page.inner_text("#charts h2")
     assert eyes.complaints == []
 
 

@@ -214,7 +214,7 @@ async def test_a_stream_without_news_is_kept_alive_until_it_is_closed(follower, 
     broadcaster.queue_changes()
     assert "data" not in read_event_data(await anext(stream))
     broadcaster.queue_changes()
-    assert (await anext(stream)).startswith(":")
+    assert (await anext(stream)).startswith("event: alive")
     follower.fail("unread")
     broadcaster.queue_changes()
     broadcaster.close()

@@ -1,6 +1,7 @@
 """Test in Chromium that choosing a flow shows its way through the backbone."""
 
 import math
+import statistics
 
 import networkx as nx
 import pytest
@@ -147,3 +148,41 @@ def test_a_finished_mechanism_opens_at_its_end_and_plays_from_its_start(eyes, tm
         == "round 0"
     )
     assert eyes.complaints == []
+
+
+def test_a_chosen_flow_has_the_same_route_and_links_with_and_without_a_trace(eyes, tmp_path):
+    shown = []
+    for trace in (False, True):
+        result = run_both_ways(trace=trace)
+        open_saved(eyes, result, tmp_path / "run.html")
+        eyes.page.click(".table tbody td:text-is('video')")
+        assert eyes.page.text_content("h3:text('Its route') + p") == " → ".join(result.routes["video"])
+        shown.append(eyes.page.text_content("h3:text('Its links') + table"))
+    assert shown[0] == shown[1]
+    assert "3.333" in shown[1]
+    assert "--trace" not in eyes.page.inner_text("#details")
+    assert eyes.page.inner_text(".filter") == "only video ✕"
+
+
+@pytest.mark.parametrize("source", ["graph", "file"])
+def test_the_nodes_of_a_backbone_stand_at_their_pos(source, eyes, tmp_path):
+    places = {"Köln": (7.0, 50.9), "Hamburg": (10.0, 53.6), "München": (11.6, 48.1), "Berlin": (13.4, 52.5)}
+    backbone = nx.path_graph(places)  # without pos, it would be drawn on a line
+    nx.set_node_attributes(backbone, places, "pos")
+    nx.set_edge_attributes(backbone, 5, "capacity")
+    if source == "file":
+        nx.write_gml(backbone, tmp_path / "backbone.gml")
+        backbone = tmp_path / "backbone.gml"
+    flows = {flow: {"from": "Köln", "to": "Berlin"} for flow in "ab"}
+    environment = {"backbone": backbone, "flows": flows}
+    utilities = {flow: {"family": "log", "w": 1} for flow in flows}
+    result = vicinal.run([("a", "b")], "unicast", utilities=utilities, environment=environment, lockstep=True)
+    eyes.page.set_viewport_size({"width": 390, "height": 800})  # it is too narrow, but must not be turned
+    open_saved(eyes, result, tmp_path / "run.html")
+    drawn = {
+        spot.locator("title").text_content(): spot.locator("circle").bounding_box()
+        for spot in eyes.page.locator("#links .place").all()
+    }
+    for axis, k, sign in (("x", 0, 1), ("y", 1, -1)):
+        given = [sign * point[k] for point in places.values()]
+        assert statistics.correlation([drawn[node][axis] for node in places], given) == pytest.approx(1)

@@ -5,7 +5,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from vicinal._base.control_characters import blank_control_characters
-from vicinal._base.spelling import format_count
+from vicinal._base.spelling import format_count, shorten_to_headline
 from vicinal._results.judge.result import Result
 from vicinal._results.judge.stored_verdict import StoredVerdict
 from vicinal._results.record.run_files.directory import read_json_object
@@ -38,7 +38,7 @@ class UnfinishedResult(Result):
     traceback: str = field(default="", compare=False)
 
     def __repr__(self) -> str:
-        headline = self.verdict.partition("\n")[0]
+        headline = shorten_to_headline(self.verdict)
         return f"<{self.scenario}: {format_count(self.agents, 'agent')}, {headline}; {self.run_dir}>"
 
     def _repr_html_(self) -> str:

@@ -20,9 +20,8 @@ PUSH_EVERY_MANY = 1 / 5
 MANY_AGENTS = 200
 # A browser that falls this many updates behind is told to reload all data.
 MAX_QUEUED_UPDATES = 30
-# Seconds between keep-alive messages, which are sent because proxies and sleeping laptops drop idle
-# connections.
-KEEP_ALIVE = 15.0
+# The most seconds between two events, by which a browser tells a quiet run from a server that hangs.
+KEEP_ALIVE = 2.0
 # The seconds that a server which is about to stop gives browsers to fetch the end. The number is arbitrary.
 HAND_OVER_SECONDS = 5.0
 
@@ -100,7 +99,7 @@ class UpdateBroadcaster:
                     async with asyncio.timeout(KEEP_ALIVE):
                         message = await queue.get()
                 except TimeoutError:
-                    message = ": still here\n\n"
+                    message = _format_event("alive", {})
                 if message is None:
                     return
                 yield message

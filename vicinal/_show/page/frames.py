@@ -60,12 +60,14 @@ class ConvergenceTarget:
         of: the measurement compared with them, such as ``allocation``, ``estimate`` or ``known``.
         values: agent -> its target values.
         scale: positive number by which distances are divided.
+        is_relative: whether that is the largest target, and the mechanism knows only such distances.
         waits: whether the largest error is infinite until every agent that has an error has its first.
     """
 
     of: str
     values: Mapping[str, Sequence[float]]
     scale: float = 1.0
+    is_relative: bool = False
     waits: bool = False
 
 
@@ -118,7 +120,7 @@ class FrameBuffer:
         self._hides_constants = hides_constants
         self._hides_initial = hides_initial
         self.agents = tuple(agents)
-        aim = aim if aim is not None else ConvergenceTarget("allocation", {})
+        self.aim = aim = aim if aim is not None else ConvergenceTarget("allocation", {})
         self._target_name, self._scale = aim.of, aim.scale
         self._waits = aim.waits
         self.is_never_finite = False  # whether some agent recorded only infinite estimates

@@ -8,33 +8,20 @@ import numpy as np
 
 from vicinal._base.tasks import cancel_and_wait
 from vicinal._functions.agent_errors import fill_forward
-from vicinal._results.judge.verdict_summary import summarise_stored_verdict
 from vicinal._results.record.run_files import directory
 from vicinal._results.record.run_files.run_folder import list_run_directories
 from vicinal._show.page import scene
 from vicinal._show.page.event_stream import UpdateBroadcaster
-from vicinal._show.page.machine_paths import hide_folders
+from vicinal._show.page.listed_run import summarise_run
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.errors import UserError
-from vicinal.node.protocol._rules.async_rules import ASYNC_MECHANISM
+from vicinal.node.protocol._measuring.long_estimate import ERROR_SUFFIX
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 # Maximum number of open runs. The least recently used one is closed first.
 MAX_OPEN_RUNS = 12
-# The fields of each run's result that the list of runs shows.
-_LISTED_FIELDS = (
-    "agents",
-    "rounds",
-    "messages",
-    "seconds",
-    "mode",
-    "mechanism",
-    "welfare",
-    "allocation_error",
-    "error",
-)
 
 
 class RunGallery:
@@ -63,7 +50,7 @@ class RunGallery:
         cached = self._rows.get(run_dir)
         if cached is not None and cached[0] == modified:
             return cached[1]
-        row = {"name": run_dir.name, **_summarise_run(run_dir)}
+        row = {"name": run_dir.name, **summarise_run(run_dir)}
         if row["state"] != "live":
             self._rows[run_dir] = modified, row
         return row
@@ -140,7 +127,7 @@ async def _push_until_run_ends(follower: RunFollower, broadcaster: UpdateBroadca
         await cancel_and_wait([pushing])
 
 
-def convergence_curve(follower: RunFollower) -> dict[str, object]:
+def convergence_curve(follower: RunFollower) -> dict[str, Any]:
     """Return a run's convergence curve: the largest error over its agents, by round. If the optimum is
     unknown, use the largest size of their residuals instead, or else of the first series that they recorded.
     """
@@ -160,33 +147,33 @@ def convergence_curve(follower: RunFollower) -> dict[str, object]:
     }
 
 
-def _summarise_run(run_dir: Path) -> dict[str, object]:
-    """Summarise a run from its JSON files, without reading its per-round measurements."""
-    try:
-        meta = directory.read_meta(run_dir)
-        outcome = scene.read_stored_outcome(run_dir)
-        summary = {key: meta.get(key) for key in ("run", "scenario", "started", "seed")}
-        if outcome is None:
-            return {
-                **summary,
-                "state": "live" if scene.read_live_info(run_dir) is not None else "cut",
-                "text": "",
-            }
-        if "failed" in outcome:
-            state = "interrupted" if outcome.get("interrupted") else "failed"
-            reason = str(outcome["failed"]).partition("\n")[0]
-            return {**summary, "state": state, "text": hide_folders(reason, ())}
-        if "kept_promise" not in outcome:  # older versions did not store whether the run passed
-            outcome = _summarise_verdict(run_dir, outcome)
-    except UserError as error:
-        return {"scenario": "", "state": "unreadable", "text": str(error)}
-    summary |= {key: outcome[key] for key in _LISTED_FIELDS if key in outcome}
-    if outcome.get("mechanism") == ASYNC_MECHANISM and "async_tick_seconds" in outcome:
-        del summary["rounds"]
-    verdict = summarise_stored_verdict(outcome)
-    return {**summary, "state": verdict.state, "text": hide_folders(verdict.details, ())}
+def describe_listed_curve(follower: RunFollower) -> dict[str, object]:
+    """Return the ``positions`` and ``values`` of a run's convergence curve. Curves may share a chart only if
+    they have the same ``measure``, and go ``by`` the same: round, tick or time.
+    """
+    curve, facts = convergence_curve(follower), follower.scene.facts
+    measure, factor = _describe_measure(follower, curve["of"])
+    by = "tick" if facts["synchrony"] == "free" else "round"
+    return {
+        "measure": measure,
+        "by": "time" if "tick" in facts else by,
+        "positions": [round_ * facts.get("tick", 1) for round_ in curve["rounds"]],
+        "values": [value * factor for value in curve["values"]],
+    }
 
 
-def _summarise_verdict(run_dir: Path, outcome: dict[str, object]) -> dict[str, object]:
-    result = scene.result_from_outcome(scene.read_scene(run_dir), outcome)
-    return result.as_dict() if result is not None else outcome
+def _describe_measure(follower: RunFollower, series: str | None) -> tuple[str | None, float]:
+    """Return what the curve of a series measures, and the factor that turns its values into that."""
+    if series is None:
+        return None, 1.0
+    aim = follower.frames.aim
+    if series != "error" or not aim.values:
+        # What a mechanism calls its residual differs from one to the next.
+        whose = f" of {follower.scene.facts['mechanism']}" if series == "residual" else ""
+        return f"Largest |{series}|{whose}, without a target", 1.0
+    name = aim.of.removesuffix(ERROR_SUFFIX)
+    scale = follower.result.numbers.get("error_scale") if follower.result is not None else None
+    # The agents divide the errors of long estimates themselves, by a number that only the result has.
+    if aim.is_relative or (name != aim.of and scale is None):
+        return f"Relative distance of {name} from its target", 1.0
+    return f"Distance of {name} from its target", scale or aim.scale

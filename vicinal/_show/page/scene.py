@@ -17,7 +17,7 @@ from vicinal._base.system.portability import is_running
 from vicinal._results.judge import result as results
 from vicinal._results.record.run_files import directory
 from vicinal._results.record.run_files.stored_code import load_for_display
-from vicinal._show.graph_layout import lay_out_graph
+from vicinal._show.graph_layout import lay_out_graph, read_given_positions
 from vicinal._show.page import result_summary
 from vicinal._show.page.frames import ConvergenceTarget
 from vicinal._show.page.names_of_ids import NamesOfIds
@@ -256,8 +256,18 @@ def _describe_shared_links(
         ],
         "names": ends,
         "routes": {str(k): [location_index[location] for location in route] for k, route in routes.items()},
-        "places": lay_out_graph(link_graph, ends).round(4).tolist() if ends else [],
+        **_place_locations(link_graph, ends, getattr(backbone, "pos", None) or {}),
     }
+
+
+def _place_locations(graph: nx.DiGraph, names: list[str], points: Mapping[str, Any]) -> dict[str, object]:
+    """Return the ``places`` on the map, and whether they are ``pinned`` to the user's points."""
+    if not names:
+        return {"places": []}
+    given = read_given_positions({"nodes": {name: {"pos": list(x)} for name, x in points.items()}}, names)
+    if given is None:
+        return {"places": lay_out_graph(graph, names).round(4).tolist()}
+    return {"places": (given * (1, -1)).round(4).tolist(), "pinned": True}  # the page's y axis points down
 
 
 def run_start_time(meta: Mapping[str, object]) -> float | None:
@@ -319,7 +329,8 @@ def _to_convergence_target(quantity: Quantity | None) -> ConvergenceTarget | Non
         return None
     values = {i: [float(x) for x in targets] for i, targets in quantity.targets.items()}
     largest = max((abs(x) for targets in values.values() for x in targets), default=0.0)
-    return ConvergenceTarget(quantity.name, values, (largest if quantity.relative else quantity.scale) or 1.0)
+    scale = (largest if quantity.relative else quantity.scale) or 1.0
+    return ConvergenceTarget(quantity.name, values, scale, quantity.relative)
 
 
 def _membership_can_change(loaded: LoadedScenario) -> bool:

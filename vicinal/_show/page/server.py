@@ -16,7 +16,7 @@ from vicinal._base.system.portability import is_posix
 from vicinal._show.page.access import restrict_access
 from vicinal._show.page.address import TOKEN_VARIABLE, draw_token, format_address, format_published_address
 from vicinal._show.page.event_stream import UpdateBroadcaster, encode_frames, initial_page_data
-from vicinal._show.page.gallery import RunGallery, convergence_curve
+from vicinal._show.page.gallery import RunGallery, describe_listed_curve
 from vicinal._show.page.run_follower import RunFollower
 from vicinal.errors import UserError
 
@@ -192,7 +192,7 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
         Route(f"{prefix}/links", with_requested_run(lambda broadcaster: plain(broadcaster.follower.links))),
         Route(
             f"{prefix}/distance",
-            with_requested_run(lambda broadcaster: plain(convergence_curve(broadcaster.follower))),
+            with_requested_run(lambda broadcaster: plain(describe_listed_curve(broadcaster.follower))),
         ),
         Route(f"{prefix}/trace", trace),
         Route(f"{prefix}/private", with_requested_run(private)),

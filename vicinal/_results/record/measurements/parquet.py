@@ -22,6 +22,7 @@ from vicinal._results.record.measurements.arrow import (
     RecordError,
     atomic_record_file,
     concatenate_files,
+    open_parquet_file,
     read_pieces,
     to_arrow_file,
     write_pieces,
@@ -275,6 +276,18 @@ def _hold_record_files(directory: Path) -> tuple[list[Path], HeldFiles]:
                     held[path] = pa.OSFile(os.fsencode(path.absolute()))
         if files == list_record_files(directory):
             return files, held
+
+
+def count_recorded_rounds(run_dir: Path) -> int:
+    """Return the number of rounds up to the last one in a run's valid files, from their metadata alone."""
+    last = -1
+    for path in list_record_files(run_dir):
+        with contextlib.suppress(OSError, ValueError), open_parquet_file(path) as file:
+            for group in range(file.num_row_groups):
+                rounds = file.metadata.row_group(group).column(file.schema.names.index("round")).statistics
+                if rounds is not None and rounds.has_min_max:
+                    last = max(last, rounds.max)
+    return last + 1
 
 
 def is_downsampled_or_short(record: Record) -> bool:

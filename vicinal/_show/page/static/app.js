@@ -11,7 +11,7 @@ import { offerNextRun } from "./next-run.js";
 import { formatCount, formatLoad, formatNumber, formatValue, largestSize } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
 import { Readings } from "./readings.js";
-import { addressOf, belongToRun, linkToPage, request } from "./requests.js";
+import { PATIENCE, addressOf, belongToRun, describeSilence, linkToPage, noteNews, request, showProblem } from "./requests.js";
 import { STATES, hasBrokenOff, listEndStates, listOutages, outagesWithin, statesAt } from "./states.js";
 import { Table } from "./table.js";
 import { Timeline } from "./timeline.js";
@@ -95,6 +95,7 @@ class Page {
     if (!served) return;
     this.sketch = served.sketch;
     this.head();
+    this.ask();
   }
 
   // Fetch link loads and prices, which are available only after the run has ended.
@@ -113,14 +114,16 @@ class Page {
       await this.fetch();
       fetching = false;
     };
-    source.addEventListener("hello", () => {
-      anew();
-      this.sketchAnew();
-    });
-    source.addEventListener("again", () => {
-      anew();
-      this.sketchAnew();
-    });
+    let silence = setTimeout(() => this.noteSilence(), PATIENCE); // a suspended server leaves the stream open
+    for (const name of ["hello", "again", "news", "alive"]) {
+      source.addEventListener(name, () => {
+        noteNews();
+        clearTimeout(silence);
+        silence = setTimeout(() => this.noteSilence(), PATIENCE);
+        if (name === "hello" || name === "again") anew();
+        if (name === "hello" || name === "again" || this.sketch.silence) this.sketchAnew();
+      });
+    }
     source.addEventListener("news", (event) => {
       const news = JSON.parse(event.data);
       if (news.run !== undefined) {
@@ -141,14 +144,16 @@ class Page {
     source.onerror = async () => {
       this.noteSilence();
       // A browser stops retrying if the server refuses, as another one at this port does.
-      if (source.readyState === EventSource.CLOSED && this.sketch.live) showProblem((await request("run")).problem);
+      if (source.readyState !== EventSource.CLOSED || !this.sketch.live) return;
+      const { problem } = await request("run");
+      if (problem) showProblem((this.sketch.silence = describeSilence(problem)));
     };
   }
 
   // Without a server, a run is not live. A finished run needs none.
   noteSilence() {
     if (stateOf(this.sketch) !== "live") return;
-    this.sketch.isUnreachable = true; // until the server sends a new sketch
+    this.sketch.silence = describeSilence(); // until the server sends a new sketch
     this.head();
     this.ask();
   }
@@ -283,7 +288,7 @@ class Page {
     $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from files");
     $("badge").className = `badge ${state}`;
     document.body.classList.toggle("unreachable", state === "unreachable");
-    showProblem(state === "unreachable" ? "The server is not responding. Retrying…" : "");
+    showProblem(sketch.silence ?? "");
     showVerdict($("verdict"), sketch);
     showDiagram($("diagram"), sketch.diagram);
     this.world.show(sketch.world ?? []);
@@ -559,7 +564,7 @@ class Page {
       shown.push([series === "error" ? "distance" : "residual", formatNumber(off, { digits: 3 })]);
     }
     if (sketch.live) {
-      if (!data.tick && data.used) shown.push(["rounds per second", formatNumber(this.pace(), { digits: 3 })]);
+      if (!data.tick && data.used && !sketch.silence) shown.push(["rounds per second", formatNumber(this.pace(), { digits: 3 })]);
     } else {
       const sent = sketch.verdict?.sent_messages; // null if a protocol function's costs are unknown
       const differs = sent !== undefined && sent !== outcome.messages;
@@ -603,7 +608,7 @@ class Page {
     const same = JSON.stringify(chosen) === JSON.stringify(this.chosen);
     this.chosen = same ? null : chosen;
     document.querySelector("main").classList.toggle("open", this.detailed !== null);
-    this.watch?.select(this.detailed === null ? this.chosen : null);
+    this.watch?.select(this.chosen?.link === undefined ? this.chosen : null);
     const agent = this.chosen?.agent ?? -1;
     if (this.below.name !== null && agent !== this.below.chosen) {
       this.below.chosen = agent;
@@ -613,9 +618,9 @@ class Page {
     this.slow();
   }
 
-  // The selection that the panel of details shows. With a trace, an agent or an edge filters the log instead.
+  // The selection that the panel of details shows. With a trace, it adds only what the log lacks: links and routes.
   get detailed() {
-    return this.watch === null || this.chosen?.link !== undefined ? this.chosen : null;
+    return this.watch === null || (this.network !== null && this.chosen?.edge === undefined) ? this.chosen : null;
   }
 
   nows() {
@@ -723,10 +728,6 @@ function showOnlyTrace(run, trace) {
   const watch = new Watch($("watch"), run, new Graph($("graph"), run, choose), { choose });
   watch.load(trace);
   followTheme($("theme"), () => watch.repaint());
-}
-
-function showProblem(text) {
-  Object.assign($("problem"), { textContent: text, hidden: !text });
 }
 
 function span(...parts) {

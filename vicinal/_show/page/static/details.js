@@ -106,7 +106,8 @@ export class Details {
   // Without a trace, only the mechanism's description of its messages is known.
   content() {
     const holds = this.run.says ? `After setup, a message contains ${this.run.says}. ` : "";
-    const made = element("p", `${holds}To see the messages, run with --trace. ${this.when} the agents recorded:`);
+    const advice = this.run.traced ? "" : "To see the messages, run with --trace. ";
+    const made = element("p", `${holds}${advice}${this.when} the agents recorded:`);
     made.className = "quiet";
     return made;
   }

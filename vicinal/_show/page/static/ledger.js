@@ -4,7 +4,7 @@ import { followTheme } from "./data.js";
 import { LedgerCharts, listOutcomes, priceOfKilowattHour } from "./ledger-charts.js";
 import { formatCount, formatNumber } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
-import { request } from "./requests.js";
+import { requestNews, showProblem } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
@@ -23,7 +23,7 @@ const money = (value) => `${value < 0 ? "receives" : "owes"} ${amount(Math.abs(v
 
 class LedgerPage {
   constructor() {
-    Object.assign(this, { ledger: null, until: null, requests: 0, updates: 0, failed: false });
+    Object.assign(this, { ledger: null, until: null, requests: 0, updates: 0, isSilent: false });
     this.folder = new URLSearchParams(location.search).get("member");
     this.charts = new LedgerCharts($("charts"), $("keys"));
     const reload = (id, event, change) => $(id).addEventListener(event, () => {
@@ -49,14 +49,19 @@ class LedgerPage {
   async load() {
     const number = ++this.requests;
     const query = { member: this.folder, intervals: $("intervals").value, until: this.until, known: this.ledger?.version ?? "" };
-    const { data: ledger = null, problem } = await request("/ledger", Object.fromEntries(Object.entries(query).filter(([, value]) => value !== null)));
-    if (number !== this.requests) return; // the user has changed the selection meanwhile
-    this.failed = Boolean(problem);
-    Object.assign($("problem"), { textContent: problem, hidden: !problem });
-    if (ledger !== null) {
-      this.ledger = ledger;
-      this.draw();
-    } else if (this.ledger !== null) this.drawSummary(); // the current interval changes with time alone
+    const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value !== null));
+    const ledger = await requestNews("/ledger", given, (problem) => this.setSilence(problem));
+    if (ledger === undefined || number !== this.requests) return; // the user may have changed the selection meanwhile
+    this.ledger = ledger ?? this.ledger; // it is null if nothing has changed
+    this.setSilence("");
+    if (ledger !== null) this.draw();
+  }
+
+  // Say why there is no news, or with "" that there is. The summary is drawn anyway, as it changes with time alone.
+  setSilence(problem) {
+    this.isSilent = problem !== "";
+    showProblem(problem);
+    if (this.ledger !== null) this.drawSummary();
   }
 
   draw() {
@@ -91,16 +96,20 @@ class LedgerPage {
 
   // Show the decision in force, or say why there is none.
   drawSummary() {
-    const { latest, interval, simulated, totals, member, resources } = this.ledger;
+    const { latest, interval, simulated, running, totals, member, resources } = this.ledger;
     const number = Math.floor(Date.now() / 1000 / interval);
     const [current, next] = [number, number + 1].map((k) => latest.find((decision) => decision.number === k));
     const newest = latest.at(-1);
-    let look = ["…", "live"], title = "No decision yet", text = "", badge = ["live", "live"];
+    let look = ["…", "live"], title = "No decision yet", text = "", badge = running ? ["live", "live"] : ["not running", "cut"];
     if (simulated) {
       look = ["≈", "live"];
       title = `In this study, ${member} ${resources.length || totals.due ? money(totals.due) : `confirmed ${formatCount(totals.confirmed, "decision")}`}`;
       text = `It runs from ${moment(this.ledger.oldest * interval)} to ${moment(newest.start + interval)}.`;
       badge = ["study", "kept"];
+    } else if (this.isSilent) {
+      look = ["?", "unreachable"];
+      title = "The present state is not known";
+      text = `The agent and its device do not depend on this page.${newest ? ` The last known decision is for ${moment(newest.start)}.` : ""}`;
     } else if (current !== undefined) {
       look = LOOKS[current.status];
       title = `Now: ${this.describe(current)}`;
@@ -112,9 +121,9 @@ class LedgerPage {
       look = ["!", "cut"];
       title = "The agent has recorded no decision for this interval";
       text = `The last one is for ${moment(newest.start)}.${resources.length ? " Without a decision, a device follows its fallback share." : ""}`;
-      badge = ["not running", "cut"];
+      if (running) badge = ["not deciding", "cut"];
     }
-    if (this.failed) badge = ["not connected", "cut"];
+    if (this.isSilent) badge = ["no connection", "unreachable"];
     Object.assign($("badge"), { textContent: badge[0], className: `badge ${badge[1]}`, hidden: false });
     Object.assign($("now"), { className: `card verdict ${look[1]}`, hidden: false });
     for (const [selector, content] of [[".sign", look[0]], ["h2", title], ["p", text]]) {
@@ -213,3 +222,4 @@ document.body.dataset.ready = "1";
     if (!document.hidden) await page.load();
   }
 })();
+document.addEventListener("visibilitychange", () => document.hidden || page.load());

@@ -14,7 +14,7 @@ const MAX_NAMED = 40; // nodes
 const MAX_PRICED = 120; // links
 const WIDE_CHARACTER = 11; // pixels
 const HEIGHTS = [200, 280, 360, 440, 520, 600]; // pixels
-const NARROW = 450; // pixels; such a map may be turned, so that its long side runs downwards
+const NARROW = 450; // pixels; such a map may be turned, unless the user has placed its nodes, so that its long side runs downwards
 const MIN_LINE = 45; // pixels that a line needs for its arrow and its price
 const TYPICAL_PRICE = "0.000"; // the height must not change with the prices of each round
 const ARROW = "M7,0L-5,-5v10z"; // it points to the right
@@ -86,7 +86,7 @@ export class Network {
   // Return the lowest area in which every line and label has room, or else the one that lacks the fewest.
   chooseArea(width) {
     const names = this.listNames([]);
-    const turns = width < NARROW ? [false, true] : [false];
+    const turns = width < NARROW && !this.run.network.pinned ? [false, true] : [false];
     const areas = HEIGHTS.flatMap((height) => turns.map((isTurned) => ({ width, height, isTurned })));
     let best = { shortage: Infinity };
     for (const area of areas) {

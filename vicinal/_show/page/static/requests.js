@@ -2,9 +2,13 @@
 // @ts-check
 
 const TOKEN_KEY = "vicinal-token";
+const NO_ANSWER = "The page's server does not answer.";
+export const PATIENCE = 6000; // milliseconds without an answer that count as silence; three of the server's KEEP_ALIVE
 
 const token = takeToken();
 let runId = "";
+/** @type {Date | null} */
+let heardAt = null;
 
 // Move the token from the address bar into this tab's storage, which keeps it off a projector and out of bookmarks.
 // Unlike a cookie, that storage belongs to one port.
@@ -49,10 +53,48 @@ export async function request(path, query = {}) {
     const answer = await fetch(addressOf(path, query));
     if (!answer.ok) return { problem: await answer.text() };
     const isJson = answer.headers.get("content-type") === "application/json";
-    return { data: await (isJson ? answer.json() : answer.arrayBuffer()), problem: "" };
+    const data = await (isJson ? answer.json() : answer.arrayBuffer());
+    noteNews();
+    return { data, problem: "" };
   } catch {
-    return { problem: "The page's server does not answer." };
+    return { problem: NO_ANSWER };
   }
+}
+
+/**
+ * Request what a page needs in order to speak of the present. Call `onSilence` with the words for the reader if that
+ * fails, and also if it takes long, because a suspended server or a broken tunnel never refuses.
+ * @param {string} path
+ * @param {Record<string, string>} query
+ * @param {(problem: string) => void} onSilence
+ */
+export async function requestNews(path, query, onSilence) {
+  const timer = setTimeout(() => onSilence(describeSilence()), PATIENCE);
+  const answer = await request(path, query);
+  clearTimeout(timer);
+  if (answer.problem) onSilence(describeSilence(answer.problem));
+  return answer.data;
+}
+
+export function noteNews() {
+  heardAt = new Date();
+}
+
+// Return why the page has no news, and since when.
+export function describeSilence(cause = NO_ANSWER) {
+  if (heardAt === null) return cause;
+  const since = heardAt.toLocaleString("sv"); // Swedish dates have the ISO order
+  return `${cause.trim().replace(/\.?$/, ".")} This page has heard nothing since ${since}, and shows what it knew then.`;
+}
+
+/**
+ * Show a problem in the page's one place for it. An empty text hides that.
+ * @param {string} text
+ */
+export function showProblem(text) {
+  const box = /** @type {HTMLElement} */ (document.getElementById("problem"));
+  if (box.textContent !== text) box.textContent = text; // a screen reader announces each change
+  box.hidden = !text;
 }
 
 /**

@@ -1,11 +1,10 @@
-// The list of runs in a folder, with a convergence chart of the selected runs.
+// The list of runs in a folder, with convergence charts of the selected runs.
 
 import uPlot from "./vendor/uPlot.js";
 import { axes, decades, drawFloor, findFloor, liftFinalZeros } from "./curves.js";
-import { titleOf } from "./data.js";
 import { formatCount, formatNumber } from "./numbers.js";
 import { markOverflow } from "./overflow.js";
-import { linkToPage, request } from "./requests.js";
+import { linkToPage, request, requestNews, showProblem } from "./requests.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
@@ -15,21 +14,25 @@ const LOOKS = [["#0072b2", []], ["#d55e00", [8, 4]], ["#009e73", [3, 3]], ["#cc7
 const STATES = {
   kept: "✓ passed", partial: "? passed, but partly not checked", unchecked: "? finished, not checked",
   broken: "✗ checks failed", failed: "✗ failed", interrupted: "✗ interrupted", cut: "? did not finish", live: "● live", unreadable: "? cannot be read",
+  unheard: "? not known",
 };
 const COLUMNS = [
   ["run", (run) => run.name], ["outcome", (run) => run.state], ["scenario", (run) => run.scenario ?? ""],
   ["mechanism", (run) => run.mechanism ?? ""], ["agents", (run) => run.agents], ["rounds", (run) => run.rounds],
-  ["messages", (run) => run.messages], ["welfare", (run) => run.welfare], ["distance", (run) => run.allocation_error ?? run.error],
+  ["messages", (run) => run.messages], ["welfare", (run) => run.welfare],
+  ["distance", (run) => run.distance, "the largest distance from the target, in the unit of the run's values"],
+  ["relative", (run) => run.relative_distance, "that distance, divided by the size of the target"],
   ["time", (run) => run.seconds], ["seed", (run) => run.seed], ["started", (run) => run.started ?? ""],
 ];
 
 class Runs {
   constructor() {
-    Object.assign(this, { runs: [], sort: null, ticked: new Map(), listProblem: "" });
+    Object.assign(this, { runs: [], sort: null, ticked: new Map(), plots: [], silence: "" });
     this.remembered = new URLSearchParams(location.search).getAll("compare");
     const head = $("runs").tHead.insertRow();
-    COLUMNS.forEach(([title, value], k) => {
+    COLUMNS.forEach(([title, value, meaning = ""], k) => {
       const cell = element("th", title);
+      cell.title = meaning;
       cell.tabIndex = 0;
       cell.className = k < 4 ? "text" : "";
       const order = () => {
@@ -41,17 +44,31 @@ class Runs {
       head.append(cell);
     });
     $("find").addEventListener("input", () => this.draw());
-    new ResizeObserver(() => this.compare()).observe($("plot"));
+    new ResizeObserver(() => {
+      for (const plot of this.plots) plot.setSize({ width: Math.max(60, plot.root.parentElement.clientWidth), height: plot.height });
+    }).observe($("charts"));
   }
 
   // Load the list again and again, because runs begin, end, and are deleted or replaced.
   async follow() {
-    const { data, problem } = await request("/runs");
-    if (problem !== this.listProblem) showProblem(problem);
-    this.listProblem = problem;
+    const data = await requestNews("/runs", {}, (problem) => this.setSilence(problem));
+    if (data) this.setSilence("");
     if (data && (this.folder === undefined || JSON.stringify(data.runs) !== JSON.stringify(this.runs))) await this.take(data);
     else if (data) await this.extendLiveCurves();
     setTimeout(() => this.follow(), POLL);
+  }
+
+  // Say why there is no news, or with "" that there is.
+  setSilence(problem) {
+    if (problem === this.silence) return;
+    this.silence = problem;
+    showProblem(problem);
+    if (this.folder !== undefined) this.draw();
+  }
+
+  // A run that was live when the server last answered may have ended since.
+  stateOf({ state }) {
+    return state === "live" && this.silence ? "unheard" : state;
   }
 
   async take({ folder, runs }) {
@@ -81,8 +98,10 @@ class Runs {
   draw() {
     const order = this.sort === null ? "the newest first" : `sorted by ${COLUMNS[this.sort.k][0]}`;
     $("facts").textContent = `${this.runs.length} in ${this.folder}, ${order}`;
+    const noRuns = this.silence ? "" : "There is no run yet. A new one appears below as it begins.";
+    $("hint").textContent = this.runs.length ? "Select runs below to compare their distances from the target." : noRuns;
     const wanted = $("find").value.trim().toLowerCase();
-    const rows = this.runs.filter((run) => [run.name, run.scenario, run.mechanism, STATES[run.state], run.text].join(" ").toLowerCase().includes(wanted));
+    const rows = this.runs.filter((run) => [run.name, run.scenario, run.mechanism, STATES[this.stateOf(run)], run.text].join(" ").toLowerCase().includes(wanted));
     if (this.sort !== null) rows.sort((a, b) => compare(this.sort.value(a), this.sort.value(b), this.sort.down));
     [...$("runs").tHead.rows[0].cells].forEach((cell, k) => {
       cell.ariaSort = this.sort?.k === k ? (this.sort.down ? "descending" : "ascending") : null;
@@ -100,7 +119,7 @@ class Runs {
     const name = element("td");
     name.className = "text";
     name.append(tick, " ", link);
-    const state = element("td", STATES[run.state]);
+    const state = element("td", STATES[this.stateOf(run)]);
     const look = { kept: "good", partial: "", unchecked: "", live: "" }[run.state] ?? "bad";
     state.className = `text ${look}`;
     if (look === "bad" && run.text) state.append(element("p", run.text, "reason"));
@@ -108,16 +127,18 @@ class Runs {
     const time = run.seconds == null ? "–" : `${formatNumber(run.seconds, { digits: 3 })} s${run.mode === "virtual" ? " virtual" : ""}`;
     const began = run.started ? new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString() : "–";
     const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", formatCount(count)));
+    if (run.messages === undefined && run.rounds) counts[1].title = "as far as they were recorded";
+    const distances = [run.distance, run.relative_distance].map((distance) => element("td", formatNumber(distance, { digits: 3 })));
     if (run.mechanism === "protocol") counts[2].title = "including empty messages";
     row.append(
       name, state, ...[run.scenario, run.mechanism].map((text) => Object.assign(element("td", text ?? ""), { className: "text" })),
-      ...counts, element("td", formatNumber(run.welfare, { digits: 6, isExact: true })), element("td", formatNumber(run.allocation_error ?? run.error, { digits: 2 })), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
+      ...counts, element("td", formatNumber(run.welfare, { digits: 6, isExact: true })), ...distances, element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
     );
     return row;
   }
 
   async tick(run, box) {
-    showProblem("");
+    showProblem(this.silence);
     if (!box.checked) this.ticked.delete(run.name);
     else await this.loadCurve(run.name);
     box.checked = this.ticked.has(run.name);
@@ -126,14 +147,13 @@ class Runs {
 
   async loadCurve(name) {
     const { data, problem } = await request(`/runs/${encodeURIComponent(name)}/distance`);
-    if (problem) showProblem(problem);
-    else if (this.ticked.size >= MOST && !this.ticked.has(name)) showProblem(`The chart compares at most ${MOST} runs. Untick another one first.`);
+    if (problem) showProblem(this.silence || problem);
+    else if (this.ticked.size >= MOST && !this.ticked.has(name)) showProblem(`The charts compare at most ${MOST} runs. Untick another one first.`);
     else this.ticked.set(name, data);
   }
 
   compare() {
-    this.plot?.destroy();
-    this.plot = undefined;
+    for (const plot of this.plots) plot.destroy();
     const chosen = [...this.ticked];
     // The address keeps the ticks, for a reload and for the way back from a run.
     const address = new URL(location.href);
@@ -142,41 +162,47 @@ class Runs {
     if (address.href !== location.href) history.replaceState(null, "", address);
     document.body.dataset.compared = String(chosen.length);
     $("hint").hidden = chosen.length > 0;
-    $("hint").textContent = this.runs.length ? "Select runs below to compare them." : "There is no run yet. A new one appears below as it begins.";
-    $("plot").hidden = chosen.length === 0;
-    $("keys").replaceChildren(...chosen.map(([name, { of }], k) => {
-      const made = element("span", ` ${name}${describeCurve(of)}`);
-      const mark = element("i");
-      mark.style.borderTop = `3px ${LOOKS[k][1].length ? "dashed" : "solid"} ${LOOKS[k][0]}`;
-      made.prepend(mark);
-      return made;
-    }));
-    if (!chosen.length) return;
-    const floor = findFloor(chosen.map(([, { values }]) => values));
-    const tables = chosen.map(([, { rounds, values }]) => [rounds, liftFinalZeros(values, floor)]);
-    this.plot = new uPlot(
-      {
-        width: Math.max(60, $("plot").clientWidth), height: 300, padding: [8, 8, 0, 0], legend: { show: false },
-        cursor: { points: { show: false }, drag: { x: true, y: false }, y: false },
-        scales: { x: { time: false }, y: { distr: 3, range: (_, low, high) => decades(low, high) } },
-        axes: axes(true, "log scale", "round"),
-        hooks: { init: [(plot) => Object.assign(plot, { floor })], draw: [drawFloor] },
-        series: [{}, ...chosen.map((_, k) => ({ stroke: LOOKS[k][0], dash: LOOKS[k][1], width: 2, points: { show: false }, spanGaps: true }))],
-      },
-      uPlot.join(tables),
-      $("plot"),
-    );
+    // An axis has one measure, so only curves that agree in both axes share a chart.
+    const curves = chosen.map(([name, curve], k) => ({ name, look: LOOKS[k], ...curve }));
+    const groups = [...Map.groupBy(curves, ({ measure, by }) => `${measure} by ${by}`).values()];
+    const figures = groups.map(buildFigure);
+    $("charts").replaceChildren($("hint"), ...figures);
+    this.plots = groups.map((group, k) => drawCurves(group, figures[k].querySelector(".plot")));
   }
 }
 
-// Return what a key adds to the name of a run, given the series that its curve is made of.
-function describeCurve(series) {
-  if (series === "error") return "";
-  return series === null ? " (nothing recorded)" : ` (no target; largest |${titleOf(series)}|)`;
+// Return the title, the keys and an empty box for a chart of these curves.
+function buildFigure(curves) {
+  const [{ measure, by }] = curves;
+  const keys = element("span", "", "keys");
+  for (const { name, look: [colour, dashes] } of curves) {
+    const mark = element("i");
+    mark.style.borderTop = `3px ${dashes.length ? "dashed" : "solid"} ${colour}`;
+    keys.appendChild(element("span", ` ${name}`)).prepend(mark);
+  }
+  const bar = element("figcaption", "", "bar");
+  bar.append(element("h2", measure === null ? "Nothing recorded" : `${measure}, by ${by}`), keys);
+  const figure = element("figure");
+  figure.append(bar, element("div", "", "plot"));
+  return figure;
 }
 
-function showProblem(text) {
-  Object.assign($("problem"), { textContent: text, hidden: !text });
+function drawCurves(curves, box) {
+  const [{ measure, by }] = curves;
+  box.hidden = measure === null;
+  const floor = findFloor(curves.map(({ values }) => values));
+  return new uPlot(
+    {
+      width: Math.max(60, box.clientWidth), height: 300, padding: [8, 8, 0, 0], legend: { show: false },
+      cursor: { points: { show: false }, drag: { x: true, y: false }, y: false },
+      scales: { x: { time: false }, y: { distr: 3, range: (_, low, high) => decades(low, high) } },
+      axes: axes(true, "log scale", by === "time" ? "seconds" : by),
+      hooks: { init: [(plot) => Object.assign(plot, { floor })], draw: [drawFloor] },
+      series: [{}, ...curves.map(({ look: [stroke, dash] }) => ({ stroke, dash, width: 2, points: { show: false }, spanGaps: true }))],
+    },
+    uPlot.join(curves.map(({ positions, values }) => [positions, liftFinalZeros(values, floor)])),
+    box,
+  );
 }
 
 // Compare two cells. Missing values come last in either direction.

@@ -86,16 +86,21 @@ export function listEndStates(sketch, names) {
   return hasBrokenOff(sketch) ? names.map((name) => (blames(sketch.outcome?.failed ?? "", name) ? "failed" : "aborted")) : null;
 }
 
+// Return the state of an agent with such an `ending`, given any `outage` at that time. Churn ends with the run.
+export function stateAtEnd(ending, outage) {
+  return ending === "failed" || outage === undefined || UNDER_CHURN.includes(outage) ? ending : outage;
+}
+
 // Return every agent's state at a frame. Live statuses from the broker apply only if it is the `newest`.
 export function statesAt(data, sketch, frame, { newest, away, unrecorded, names }) {
-  if (newest && sketch.isUnreachable) return names.map(() => "unheard"); // the run may have ended with its server
+  if (newest && sketch.silence) return names.map(() => "unheard"); // the run may have ended with its server
   const endStates = frame === data.last ? listEndStates(sketch, names) : null;
-  if (endStates) return endStates.map((state, i) => (state === "failed" ? state : away.get(i) ?? state));
+  if (endStates) return endStates.map((ending, i) => stateAtEnd(ending, away.get(i)));
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
-  const absent = new Set(data.absent[frame]);
   const over = !sketch.live && !hasBrokenOff(sketch);
   const ended = over && frame === data.last;
+  const absent = new Set(ended ? [] : data.absent[frame]); // churn concerns rounds, and the result is none
   // If the mechanism has no convergence threshold, the verdict says whether the agents converged.
   const playing = (limited) => (!ended ? "playing" : !data.tick && (limited || !sketch.verdict?.converged) ? "unconverged" : "done");
   return Array.from(times, (time, i) => {

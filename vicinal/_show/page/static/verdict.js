@@ -17,7 +17,7 @@ const LOOKS = {
 };
 
 export function stateOf(sketch) {
-  if (sketch.live) return sketch.isUnreachable ? "unreachable" : "live";
+  if (sketch.live) return sketch.silence ? "unreachable" : "live";
   if (sketch.outcome === null) return "cut";
   if (sketch.outcome.failed !== undefined) return sketch.outcome.interrupted ? "interrupted" : "failed";
   return sketch.verdict.state;

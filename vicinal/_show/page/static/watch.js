@@ -10,7 +10,7 @@ import { fillBox } from "./overflow.js";
 import { Pointers } from "./pointers.js";
 import { measureSizes } from "./readings.js";
 import { SpaceTime, findPast } from "./spacetime.js";
-import { STATES, UNDER_CHURN, outagesWithin } from "./states.js";
+import { STATES, UNDER_CHURN, outagesWithin, stateAtEnd } from "./states.js";
 import { RETURNED, Steps, isHeld, listChanges } from "./steps.js";
 import { captionOf, compareNames, shortText, withoutClass } from "./values.js";
 import { element } from "./verdict.js";
@@ -287,9 +287,9 @@ export class Watch {
     const { away, cuts } = outagesWithin(this.isAfterCut ? [] : steps.outages, k);
     const states = agents.map(({ status, state }, i) => {
       const ending = this.endingOf(i);
-      if (ending === "failed") return ending;
+      if (ending !== undefined) return stateAtEnd(ending, away.get(i));
       if (status === "done") return status;
-      return away.get(i) ?? ending ?? (this.unrecorded.has(i) && state.size === 0 ? "unrecorded" : status);
+      return away.get(i) ?? (this.unrecorded.has(i) && state.size === 0 ? "unrecorded" : status);
     });
     this.states = states;
     this.sizeOf = measureSizes(agents.flatMap(({ state }) => Array.from(state, ([name, text]) => [name, Number(text)])));
