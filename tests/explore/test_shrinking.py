@@ -12,6 +12,7 @@ from vicinal._explore.searching import shrinking
 from vicinal._explore.searching.disturbances import list_disturbances
 from vicinal._explore.setup import parse_faults
 from vicinal._explore.simulating.seeded_run import SeededRun
+from vicinal.agents import Register, check_linearizable, linearizable
 
 PAIR = [("a", "b")]
 ALONE = {"a": []}
@@ -192,3 +193,61 @@ def test_a_failure_that_needs_stalls_is_tried_with_few_other_seeds():
     shrunk = shrink({"event": stalls}, has_three_late, on_run=lambda: attempts.append(1))
     assert shrunk == {"event": stalls}
     assert len(attempts) < 30  # the whole budget would allow about 50 for other seeds alone
+
+
+async def wear_out(node):
+    """Read once a second. It breaks at its second start, or else at the time ``rules["breaks"]``."""
+    node.state["is_broken"] = "started" in node.store
+    node.store["started"] = True
+    while True:
+        with node.operation("read") as operation:
+            await asyncio.sleep(1)
+            operation.result = "wrong" if node.state["is_broken"] else None
+        node.state["is_broken"] |= node.time() >= node.rules["breaks"]
+
+
+def is_sound(net):
+    return not any(state["is_broken"] for state in net.states.values())
+
+
+def shrink_wear(check, breaks, monkeypatch, **options):
+    """Return the shrunk failure after checking its replay, and the times at which the attempts have ended."""
+    arguments = {"duration": 100, "rules": {"breaks": breaks}, **check}
+    setup, _ = build_setup(ALONE, wear_out, **arguments)
+    faults = parse_faults({"drift": 0.01, "event": [crash(0.5), crash(0.7)]}, setup, {})
+    failed = SeededRun(setup, 0, faults).run_to_verdict()
+    runs = []
+    monkeypatch.setattr(shrinking, "SeededRun", lambda *given: runs.append(SeededRun(*given)) or runs[-1])
+    failure = shrinking.shrink_failure(failed, **options).failure
+    with pytest.raises(Failure) as replayed:
+        Simulation(ALONE, wear_out, seed=failure.seed, faults=failure.faults, **arguments).run()
+    assert (replayed.value.digest, replayed.value.time) == (failure.digest, failure.time)
+    return failure, [run.clock.now for run in runs]
+
+
+# The second is checked only at the end of a run.
+CHECKS = {"always": {"always": [is_sound]}, "history": {"eventually": [linearizable(Register())]}}
+
+
+@pytest.mark.parametrize(("name", "whole_runs"), [("always", 0), ("history", 1)])
+def test_attempts_end_soon_after_the_cause_of_the_failure(name, whole_runs, monkeypatch):
+    failure, ends = shrink_wear(CHECKS[name], 999, monkeypatch, needs_fault=True)
+    assert [len(events) for events in failure.faults.values()] == [1]
+    assert [time for time in ends if time > 6] == [100] * whole_runs
+
+
+@pytest.mark.parametrize("check", CHECKS.values(), ids=CHECKS)
+def test_a_fault_that_only_hastens_the_failure_is_dropped(check, monkeypatch):
+    failure, _ = shrink_wear(check, 50, monkeypatch)
+    assert failure.faults == {}
+    assert failure.time >= 50
+
+
+def test_a_failure_that_only_short_runs_show_is_not_reported(monkeypatch):
+    def is_late_and_consistent(net):
+        check_linearizable(net.history, Register())
+        assert net.now > 50
+
+    failure, _ = shrink_wear({"eventually": [is_late_and_consistent]}, 999, monkeypatch)
+    assert "no order explains" in failure.reason
+    assert [len(events) for events in failure.faults.values()] == [1]

@@ -1,17 +1,18 @@
 """Reduce the faults of a failed run to the few that cause the failure.
 
-The same failure must shrink to the same faults on every machine and in every version. So work is counted in
-trace events instead of seconds, and the numbers below cannot change. They are arbitrary, unless a comment
+The same failure must shrink to the same faults on every machine. So work is counted in trace events instead
+of seconds, and a change of the numbers below belongs in the change log. They are arbitrary, unless a comment
 gives a reason. Only a search with ``seconds``, whose result depends on the machine anyway, may stop earlier.
 """
 
 import contextlib
+import hashlib
 import math
 import random
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal._base.garbage import collect_garbage_rarely
 from vicinal._explore.errors import Failure
@@ -19,7 +20,11 @@ from vicinal._explore.searching.disturbances import list_disturbances
 from vicinal._explore.simulating.links import INSTANT
 from vicinal._explore.simulating.seeded_run import SeededRun
 from vicinal.node._async.limits import MAX_CALLBACKS_PER_INSTANT
+from vicinal.node._user_code.script_objects import function_name
 from vicinal.topologies.faults import FaultsSection
+
+if TYPE_CHECKING:
+    from vicinal._explore.setup import Setup
 
 Event = dict[str, Any]
 type Rates = dict[str, Any]
@@ -39,6 +44,10 @@ _READABLE_SIZE = 2
 _KEEP_RATE_CHANCE = 0.7
 _KEPT_EVENT_COUNTS = (1, 1, 2, 2, 3, 5, 8)
 _GRACE_SECONDS = 0.25  # how much later a failure may come with another seed
+# An attempt is given up once it has lasted this many times as long as the best failure, and this many seconds
+# more. Otherwise each attempt that passes would cost a whole run.
+_OVERTIME_FACTOR = 2
+_OVERTIME_SECONDS = 2.0
 
 _MAX_LOSSES_TRIED = 500
 _MAX_LOSSES_KEPT = 3  # a longer list of cuts is harder to read than the rate
@@ -49,7 +58,7 @@ _SHORTEST_HALVED = 0.02  # the longest delay of a healthy link
 
 
 class _TooLong(Exception):
-    """An attempt has exceeded its number of events."""
+    """An attempt has exceeded its number of events, or its time."""
 
 
 def shrink_failure(
@@ -59,24 +68,49 @@ def shrink_failure(
     *,
     use_holds: bool = False,
     seconds: float = math.inf,
+    needs_fault: bool = False,
 ) -> SeededRun:
     """Return a run that fails the same check as ``failed``, and from whose faults no single event or rate
     can be removed. Its seed may differ. ``on_run`` is called after each attempt, and an attempt
     that exceeds ``max_events`` counts as a pass. With ``use_holds``, single held messages may replace
     the rates of delays and duplicates. Other seeds, which take most of the time, get at most ``seconds``.
+    With ``needs_fault``, a whole run without faults has passed, so the last fault is not tested in another.
     """
-    shrinker = _Shrinker(failed, on_run, max_events)
-    shrinker.delete_faults()
-    shrinker.try_other_seeds(seconds)
-    if use_holds or "short_reads" in shrinker.best.rates:
-        shrinker.end_rates_early()
-    shrinker.replace_loss_by_cuts()
-    if use_holds:
-        shrinker.replace_rates_by_events()
-    shrinker.narrow_holds()
-    shrinker.shorten_events()
-    shrinker.delete_faults()
+    shrinker = None
+    if (shortened := _end_soon_after_cause(failed)) is not None:
+        shrinker = _Shrinker(shortened, on_run, max_events)
+        shrinker.simplify(seconds, use_holds=use_holds)
+    if shrinker is None or not shrinker.change_setup(failed.setup):
+        shrinker = _Shrinker(failed, on_run, max_events)
+        shrinker.simplify(seconds, use_holds=use_holds)
+    shrinker.delete_faults_in_whole_runs(fewest=1 if needs_fault else 0)
     return shrinker.best.world
+
+
+def _add_overtime(time: float) -> float:
+    return _OVERTIME_FACTOR * time + _OVERTIME_SECONDS
+
+
+@collect_garbage_rarely()
+def _end_soon_after_cause(failed: SeededRun) -> SeededRun | None:
+    """Return the same run with a shorter duration, if its failure has an early cause and still occurs.
+
+    Only the end of a run shows an impossible operation, or an exception that no agent has retrieved.
+    """
+    failure = failed.failure
+    assert failure is not None
+    if failure._cause is None or (duration := _add_overtime(failure._cause[0])) >= failure.time:
+        return None
+    setup = replace(
+        failed.setup,
+        duration=duration,
+        eventually=tuple(x for x in failed.setup.eventually if function_name(x) == failure.check),
+        warn=lambda text: None,
+        notify=lambda text: None,  # a notice might hold only for this duration
+        noticed=set(failed.setup.noticed),
+    )
+    world = SeededRun(setup, failed.seed, failed.faults).run_to_verdict()
+    return world if world.failure is not None and world.failure.check == failure.check else None
 
 
 @dataclass(frozen=True)
@@ -107,6 +141,7 @@ class _Shrinker:
         self._max_events = max_events
         self._stalled_until = failed.stalled_until
         self._work = 0
+        self._rejected: dict[bytes, int] = {}  # the hash of each rejected attempt -> its work
         self._budget = max(_MIN_BUDGET, _BUDGET_IN_RUNS * failed.trace.length)
         # Write the storm out as events, and keep the timing of the links only if the failure needs it.
         self._timing: Rates = {}
@@ -114,30 +149,74 @@ class _Shrinker:
             self._timing = {key: failure.faults[key] for key in _TIMING_KEYS if key in failure.faults}
             self._try(rates, events)
 
+    def simplify(self, seconds: float, *, use_holds: bool) -> None:
+        """Go through the phases. The arguments are those of ``shrink_failure``."""
+        self.delete_faults()
+        self.try_other_seeds(seconds)
+        if use_holds or "short_reads" in self.best.rates:
+            self.end_rates_early()
+        self.replace_loss_by_cuts()
+        if use_holds:
+            self.replace_rates_by_events()
+        self.narrow_holds()
+        self.shorten_events()
+        self.delete_faults()
+
+    def change_setup(self, setup: Setup) -> bool:
+        """Go on with another duration and other conditions, and return whether the best faults still fail."""
+        self._setup = replace(setup, warn=lambda text: None)
+        self._rejected.clear()
+        return self._try(self.best.rates, self.best.events, is_whole=True)
+
     @collect_garbage_rarely()  # so that a rejected run is still young when it is collected
     def _try(
-        self, rates: Rates, events: Sequence[Event], seed: int | None = None, seconds: float = math.inf
+        self,
+        rates: Rates,
+        events: Sequence[Event],
+        seed: int | None = None,
+        seconds: float = math.inf,
+        *,
+        is_whole: bool = False,
     ) -> bool:
-        """Run a candidate, for at most ``seconds``. Keep it and return True if the same check fails."""
+        """Run a candidate, for at most ``seconds``. Keep it and return True if the same check fails.
+
+        Unless the run ``is_whole``, it is given up soon after the time of the best failure.
+        """
         # `until` goes only with the last link rate, since without it the faults would be worse.
         if rates.keys() <= {"until", "drift"}:
             rates = _without(rates, "until")
         faults = FaultsSection.model_validate({**self._timing, **rates, "event": list(events)})
-        world = self._run(faults, self.best.world.seed if seed is None else seed, seconds)
-        if world.failure is None or world.failure.check != self.best.failure.check:
+        seed = self.best.world.seed if seed is None else seed
+        deadline = _add_overtime(self.best.failure.time)
+        if is_whole or deadline >= self._setup.duration:
+            deadline = math.inf
+        attempt = hashlib.sha256(f"{faults.model_dump_json()} {seed} {seconds} {deadline}".encode()).digest()
+        if attempt in self._rejected:
+            self._work += self._rejected[attempt]
             return False
-        if world.stalled_until > self._stalled_until:
-            return False  # a stall has waited longer for its turn, and may have reached the quiet period
+        world = self._run(faults, seed, seconds, deadline)
+        work = _measure_work(world)
+        self._work += work
+        # A stall that has waited longer for its turn may have reached the quiet period.
+        is_overdue = world.stalled_until > self._stalled_until
+        if world.failure is None or world.failure.check != self.best.failure.check or is_overdue:
+            self._rejected[attempt] = work
+            return False
         self.best = _FailedRun(world, world.failure, rates, list(events))
         return True
 
-    def _run(self, faults: FaultsSection, seed: int, seconds: float) -> SeededRun:
+    def _run(self, faults: FaultsSection, seed: int, seconds: float, deadline: float) -> SeededRun:
         world = SeededRun(self._setup, seed, faults)
 
         def check_length(tick: int) -> None:
             if self._max_events is not None and world.trace.length > self._max_events:
                 raise _TooLong
 
+        def give_up(tick: int) -> None:
+            raise _TooLong
+
+        if deadline < math.inf:
+            world.clock.call_every(deadline, give_up)
         if faults.duplicate:  # duplicates of duplicates can multiply without end
             world.clock.call_every(max(0.02, self._setup.duration / 5000), check_length)
         with (
@@ -150,9 +229,6 @@ class _Shrinker:
             else:
                 world.advance(seconds)
         self._on_run()
-        self._work += _RUN_COST + world.trace.length
-        if world.failure is not None and world.failure.check == "spin":
-            self._work += _SPIN_COST
         return world
 
     def delete_faults(self) -> None:
@@ -164,6 +240,17 @@ class _Shrinker:
             self._delete_rates()
             self._delete_events()
             removed_any = self.best.size != size_before
+
+    def delete_faults_in_whole_runs(self, fewest: int) -> None:
+        """Remove each fault that only makes the failure come sooner, but keep ``fewest`` of them."""
+        while self.best.size > fewest and self._delete_one_fault_in_whole_run():
+            self.delete_faults()
+
+    def _delete_one_fault_in_whole_run(self) -> bool:
+        rates, events = self.best.rates, self.best.events
+        candidates = [(_without(rates, key), events) for key in _RATE_KEYS if key in rates]
+        candidates += [(rates, events[:index] + events[index + 1 :]) for index in range(len(events))]
+        return any(self._try(*candidate, is_whole=True) for candidate in candidates)
 
     def _delete_events_after_failure(self) -> None:
         earlier = [event for event in self.best.events if event["at"] <= self.best.failure.time]
@@ -303,6 +390,11 @@ class _Shrinker:
         events = list(self.best.events)
         events[index] = events[index] | changes
         return self._try(self.best.rates, events)
+
+
+def _measure_work(world: SeededRun) -> int:
+    has_spun = world.failure is not None and world.failure.check == "spin"
+    return _RUN_COST + world.trace.length + (_SPIN_COST if has_spun else 0)
 
 
 def _without(rates: Rates, key: str) -> Rates:
