@@ -16,7 +16,7 @@ class Exploration:
     Attributes:
         runs: the number of runs.
         complete_runs: those that were whole. The others ended early, once their faults were over.
-        steps: the part of the budget that they used.
+        steps: the part of the budget that they used. The run without faults uses none.
         faults: a kind of event -> how many were injected.
         rates: ``loss``, ``drift`` or another rate -> the number of runs that had it. With ``fifo``,
             ``reorder`` only delays messages, and the summary calls it "long delay".

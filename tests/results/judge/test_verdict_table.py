@@ -73,8 +73,13 @@ def search_store(answers):
     search(PAIR, store, seeds=range(2), duration=1, **options)
 
 
-def explore_answers(steps=1500, rules=SOON, eventually=(all_return_42,)):
-    explore(PAIR, answer, steps=steps, rules=rules, duration=2, eventually=eventually, progress=False)
+ALL_FAULTS = ["loss", "duplicate", "delay", "crash", "pause"]
+
+
+def explore_answers(steps=1500, rules=SOON, eventually=(all_return_42,), **options):
+    explore(
+        PAIR, answer, steps=steps, rules=rules, duration=2, eventually=eventually, progress=False, **options
+    )
 
 
 def compare_with_lockstep(crash_at):
@@ -158,7 +163,7 @@ CASES = [
         "no cond",
     ),
     ("linearizable", search_store, ["write"], ["write", "read"], "no operation 'read' returned"),
-    ("explore", explore_answers, 1, 1500, "tried no fault"),
+    ("explore", lambda kinds: explore_answers(without=kinds), ALL_FAULTS, [], "tried no fault"),
     ("explore", explore_answers, 200, 1500, "fewer than 10 runs"),
     ("explore", lambda given: explore_answers(eventually=given), [], [all_ok], "no condition was given"),
     ("Network.assert_equals_lockstep", compare_with_lockstep, 50, 0.01, "before any of its fault events"),
