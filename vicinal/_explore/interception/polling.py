@@ -45,7 +45,7 @@ def watch_select(
     readable = [file for file in readers if is_ready(file, writing=False)]
     writable = [file for file in writers if is_ready(file, writing=True)]
     if not readable and not writable and timeout != 0:
-        loop.refuse("a socket that blocks (select)", "socket")
+        loop.refuse("a socket that blocks (select)", "blocking")
     return readable, writable, []
 
 
@@ -112,7 +112,7 @@ class WatchedPoll:
             return self._poll.poll(timeout)
         ready = self._list_ready()
         if not ready and timeout != 0:
-            self._loop.refuse("a socket that blocks (poll)", "socket")
+            self._loop.refuse("a socket that blocks (poll)", "blocking")
         return ready
 
     def _wait(self, thread: ProgramThread, seconds: float | None) -> None:

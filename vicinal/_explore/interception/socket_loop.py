@@ -217,7 +217,7 @@ class SocketLoop(PollingLoop, LoopWithoutSelector):
         self, callback: Callable[..., object], *args: object, context: Context | None = None
     ) -> CallbackHandle:
         if not self._is_running_here():
-            self.refuse("a thread (loop.call_soon_threadsafe)", "system")
+            self.refuse("a thread (loop.call_soon_threadsafe)", "thread")
         return self.call_soon(callback, *args, context=context)
 
     def add_signal_handler(self, sig: int, callback: object, *args: object) -> None:

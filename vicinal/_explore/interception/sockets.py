@@ -203,7 +203,7 @@ class SimulatedSocket(_BaseSocket):
             if flags & _DONT_WAIT or not self.getblocking():
                 raise _error(errno.EWOULDBLOCK)
             if RUNNING.thread is None:
-                self._table.loop.refuse("a socket that blocks", "socket")
+                self._table.loop.refuse("a socket that blocks", "blocking")
             self._wait(RUNNING.thread, writing=writing)
 
     def _wait(self, thread: ProgramThread, *, writing: bool) -> None:

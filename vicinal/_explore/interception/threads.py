@@ -31,7 +31,7 @@ def guard_thread_start(real_start: Callable[[Thread], None]) -> Callable[[Thread
         if loop is not None:
             # Compiled code may crash if this raises, so leave its threads to the audit.
             if loop.is_audited and is_original and not _is_compiled(thread):
-                loop.refuse("a thread", "system")
+                loop.refuse("a thread", "thread")
             _confine(thread, loop)
         real_start(thread)
         if loop is not None and thread.ident is not None:
@@ -53,7 +53,7 @@ def _confine(thread: Thread, loop: SocketLoop) -> None:
 
 def _refuse_sockets(frame: object, event: str, function: Callable[..., object]) -> None:
     if event == "c_call" and _reaches_network(function) and (loop := find_responsible_agent()) is not None:
-        loop.refuse(f"a socket in a thread ({function.__name__})", "socket")
+        loop.refuse(f"a socket in a thread ({function.__name__})", "thread")
 
 
 def _reaches_network(function: Callable[..., object]) -> bool:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal._explore.scheduling.call_sites import (
     is_called_through,
+    list_calling_functions,
     list_calling_modules,
     read_argument,
 )
@@ -33,7 +34,7 @@ class OutsideUse(NamedTuple):
 
 
 _CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
-_THREAD = OutsideUse("a thread", "system")
+_THREAD = OutsideUse("a thread", "thread")
 _SUBPROCESS = OutsideUse("a subprocess", "system")
 # The keys name the modules that implement the functions in C.
 _FUNCTIONS = {
@@ -50,6 +51,16 @@ _FUNCTIONS = {
     ("_posixsubprocess", "fork_exec"): _SUBPROCESS,
     (os.name, "posix_spawn"): _SUBPROCESS,
     (os.name, "system"): _SUBPROCESS,
+}
+# These parts of Python read a clock or open a socket before they do what their caller wants. The keys are
+# the beginnings of their functions' names, and the first that matches counts.
+_PURPOSES = {
+    "concurrent.futures.thread.": OutsideUse("a thread pool", "thread"),
+    "asyncio.events.new_event_loop": OutsideUse("a new event loop", "event-loop"),
+    "asyncio.selector_events.BaseSelectorEventLoop.__init__": OutsideUse("a new event loop", "event-loop"),
+    "queue.Queue.": OutsideUse("a queue that waits for a thread", "thread"),
+    "threading.Condition.wait_for": OutsideUse("a wait for a thread", "thread"),
+    "threading.Semaphore.acquire": OutsideUse("a wait for a thread", "thread"),
 }
 _SOCKET = socket.socket  # a test may put a mock in its place
 _SEED_CODE = random.Random.seed.__code__
@@ -92,7 +103,18 @@ class _StepAudit:
 
     def _refuse(self, use: OutsideUse) -> None:
         if self._loop.error is None and not _is_exempt(use, self._loop):
-            self._loop.error = OutsideSimulation(*use)
+            self._loop.error = OutsideSimulation(*_find_purpose(use))
+
+
+def _find_purpose(use: OutsideUse) -> OutsideUse:
+    """Return what the agent knows that it does, which may be only the reason for the refused call."""
+    if RUNNING.thread is not None:  # a program may do all of those
+        return use
+    functions = list_calling_functions()
+    for name, purpose in _PURPOSES.items():
+        if any(function.startswith(name) for function in functions):
+            return purpose
+    return use
 
 
 def _is_exempt(use: OutsideUse, loop: VirtualLoop) -> bool:
@@ -113,7 +135,7 @@ def describe_builtin_call(function: Any) -> OutsideUse | None:
         return OutsideUse("the global generator of `random`")
     if isinstance(owner, type) and issubclass(owner, datetime.date):
         name = function.__name__
-        return OutsideUse(f"{owner.__name__}.{name}") if name in ("now", "utcnow", "today") else None
+        return OutsideUse(f"{owner.__name__}.{name}", "date") if name in ("now", "utcnow", "today") else None
     return OutsideUse("a socket", "socket") if isinstance(owner, _SOCKET) else None
 
 

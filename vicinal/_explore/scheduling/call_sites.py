@@ -68,6 +68,11 @@ def list_calling_modules() -> list[str]:
     return [module for module in modules if module != __name__]
 
 
+def list_calling_functions() -> list[str]:
+    """Return the module and qualified name of each function that the running agent is inside."""
+    return [f"{frame.f_globals.get('__name__')}.{frame.f_code.co_qualname}" for frame in _agent_frames()]
+
+
 def is_outside_program(tools: Collection[str], is_own: Callable[[str, str], bool]) -> bool:
     """Return whether the running thread is in one of these modules, or imports one that is not its own.
 
