@@ -125,10 +125,10 @@ def search_in_simloop(agent, clients, runs):
 
 
 def explore_in_vicinal(agent, clients, steps):
-    """Return the steps that agents have taken. The budget also counts some for the start of each run."""
+    """Return the steps that agents have taken under faults. The budget also counts some for each run."""
     options = {"duration": DURATION, "steps": steps, "progress": False, **PROGRAMS[agent]}
     tried = vicinal.explore(nx.star_graph(clients), agent, **options)
-    return tried.steps - RUN_COST * tried.runs
+    return tried.steps - RUN_COST * (tried.runs - 1)
 
 
 def measure_least_costs(jobs, turns):
