@@ -1,6 +1,7 @@
 """Measure the agents that are meant for services: ``python -m benchmarks.services [PART ...]``.
 
 - ``settle``: the virtual seconds until all estimates of ``live_average`` are exact.
+- ``fleet``: the same among members that nobody has listed, and their traffic.
 - ``rounds``: the CPU time of a round of ``run_rounds``, beside that of ``run``, in processes.
 - ``raft``: the store and the CPU time of the example Raft with snapshots, when new and when old.
 """
@@ -22,7 +23,7 @@ import networkx as nx
 
 import vicinal
 from benchmarks.service_agents import average, average_on_node
-from vicinal.agents import Node, live_average
+from vicinal.agents import Node, live_average, run_rounds, with_any_neighbours
 
 EXAMPLES = Path(__file__).parents[1] / "docs/examples/agents"
 GRAPHS = {
@@ -36,7 +37,7 @@ TURNS = 9
 TURN_OPERATIONS = 200
 
 
-def measure_settling(graph: nx.Graph, loss: float, seed: int) -> list[float]:
+def measure_settling(graph: nx.Graph, loss: float, seed: int, *, is_listed: bool = True) -> list[float]:
     """Return the seconds until all are exact after the start, a new reading, and the loss of an agent."""
     readings = {k: float(k * k % 101) for k in graph}
 
@@ -54,7 +55,8 @@ def measure_settling(graph: nx.Graph, loss: float, seed: int) -> list[float]:
         return sim.now - began
 
     options: dict[str, Any] = {"faults": {"loss": loss}, "seed": seed, "duration": 4 * MAX_SECONDS}
-    with vicinal.Simulation(graph, sensor, private=readings, **options) as sim:
+    agent = sensor if is_listed else with_any_neighbours(sensor)
+    with vicinal.Simulation(graph, agent, private=readings, **options) as sim:
         sim.advance(LOOK_EVERY)
         seconds = [LOOK_EVERY + settle()]
         readings[0] = 1000.0
@@ -75,6 +77,33 @@ def print_settling(options: argparse.Namespace) -> None:
                 runs = [measure_settling(build(size), loss, seed) for seed in range(options.repeats)]
                 cells = " | ".join(f"{statistics.median(column):.1f}" for column in zip(*runs, strict=True))
                 print(f"| {name} | {size} | {loss:.0%} | {cells} |", flush=True)
+
+
+async def call_one_round(node: Node) -> None:
+    """Run a function of one round."""
+
+    def say_once(config: Any) -> Any:
+        yield vicinal.Say(1.0)
+
+    await run_rounds(node, say_once, quantity="x", every=5, patience=1)
+
+
+def print_fleet(options: argparse.Namespace) -> None:
+    """Print the table of unlisted members."""
+    print("| members | from the start | a new reading | a member goes | messages of a period | of a call |")
+    print(f"|{'--:|' * 6}")
+    for size in options.members:
+        graph = nx.complete_graph(size)
+        runs = [measure_settling(graph, 0, seed, is_listed=False) for seed in range(options.repeats)]
+        cells = [f"{statistics.median(column):.1f}" for column in zip(*runs, strict=True)]
+        readings = dict.fromkeys(graph, 1.0)
+        periods = 5
+        for agent, duration, count in [(live_average, periods - 0.5, periods), (call_one_round, 10, 1)]:
+            run = vicinal.Simulation(
+                graph, with_any_neighbours(agent), private=readings, duration=duration
+            ).run()
+            cells.append(f"{run.delivered / size / count:,.0f}")
+        print(f"| {size} | {' | '.join(cells)} |", flush=True)
 
 
 def print_rounds(options: argparse.Namespace) -> None:
@@ -130,7 +159,7 @@ def operate(sim: vicinal.Simulation, count: int) -> tuple[int, float]:
     return largest, (time.process_time() - began) / done
 
 
-PARTS = {"settle": print_settling, "rounds": print_rounds, "raft": print_raft}
+PARTS = {"settle": print_settling, "fleet": print_fleet, "rounds": print_rounds, "raft": print_raft}
 
 
 def main() -> None:
@@ -138,6 +167,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", choices=PARTS, help="by default all")
     parser.add_argument("--agents", type=int, nargs="+", default=[20, 200])
+    parser.add_argument("--members", type=int, nargs="+", default=[20, 100], help="of a fleet")
     parser.add_argument("--repeats", type=int, default=3)
     parser.add_argument("--every", type=float, default=70, help="the seconds that the rounds may take")
     parser.add_argument("--operations", type=int, default=50_000)

@@ -1,9 +1,9 @@
-# Three services that share a live average through vicinal.connect; see docs/guides/connect.md.
-# There is no runner and no recorder, so stop and start any container at will:
+# A fleet of sensors that share a live average through vicinal.connect; see docs/guides/connect.md.
+# There is no runner, no recorder and no list of members, so add, stop and start containers at will:
 #
 #     docker compose up
-#     docker compose stop c         # in another terminal; after 10 s, a and b find 19.5
-#     docker compose start c        # 22 again
+#     docker compose up --detach --scale sensor=10    # in another terminal; the mean includes the new ones
+#     docker compose up --detach --scale sensor=2     # after 10 s, these two find their own mean
 #     docker compose restart broker
 #     docker compose exec broker vicinal watch nodes.url --network plant --ca ca.pem
 #
@@ -27,12 +27,6 @@ x-build: &build
   context: ../..
   dockerfile: docker/Dockerfile
   args: [VICINAL_PYTHON_IMAGE]
-x-sensor: &sensor
-  <<: *process
-  image: vicinal-agent:0.24.0
-  entrypoint: [python, /sensor.py]
-  volumes: ['./sensor.py:/sensor.py:ro', 'logins:/var/lib/vicinal:ro']
-  depends_on: [broker]
 
 services:
   broker:
@@ -43,16 +37,14 @@ services:
     working_dir: /var/lib/vicinal
     command: vicinal broker --listen 0.0.0.0 --host broker --logins .
     volumes: ['logins:/var/lib/vicinal']
-  a:
-    <<: *sensor
+  sensor:
+    <<: *process
+    image: vicinal-agent:0.24.0
     build: {<<: *build, target: agent}
-    command: [a, '18']
-  b:
-    <<: *sensor
-    command: [b, '21']
-  c:
-    <<: *sensor
-    command: [c, '27']
+    scale: 3
+    entrypoint: [python, /sensor.py]
+    volumes: ['./sensor.py:/sensor.py:ro', 'logins:/var/lib/vicinal:ro']
+    depends_on: [broker]
 
 networks:
   plant: {internal: true}

@@ -1,8 +1,9 @@
-"""A service that prints the mean of all readings whenever it changes: ``python sensor.py NAME READING``."""
+"""A member of a fleet, which prints the mean of all readings whenever it changes."""
 
 import asyncio
 import logging
-import sys
+import random
+import socket
 import time
 from pathlib import Path
 
@@ -10,11 +11,10 @@ import vicinal
 from vicinal.agents import live_average
 
 LOGINS = Path("/var/lib/vicinal")
-SENSORS = ["a", "b", "c"]
 
 
 async def main(url: str, name: str, reading: float) -> None:
-    place = {"network": "plant", "id": name, "neighbours": SENSORS}
+    place = {"network": "plant", "id": name, "neighbours": "any"}
     async with (
         vicinal.connect(url, **place, private=reading, ca=LOGINS / "ca.pem") as node,
         asyncio.TaskGroup() as tasks,
@@ -32,4 +32,7 @@ if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     while not (LOGINS / "nodes.url").exists():  # the broker writes it at its first start
         time.sleep(0.2)
-    asyncio.run(main((LOGINS / "nodes.url").read_text(), sys.argv[1], float(sys.argv[2])))
+    name = socket.gethostname()  # Docker gives each container its own
+    reading = random.Random(name).randint(15, 30)  # read your sensor here
+    logging.info("reading %d", reading)
+    asyncio.run(main((LOGINS / "nodes.url").read_text(), name, reading))

@@ -78,7 +78,13 @@ def tell_nodes(
         receivers = () if config.out_neighbours == config.in_neighbours else config.out_neighbours
         known = {positions[j] for j in (agent, *config.in_neighbours, *receivers) if j in positions}
         own = _select_attributes(config, attributes["nodes"], attributes["edges"]) if attributes else None
-        told[agent] = copy_config(config, _nodes=[pairs[k] for k in sorted(known)], _own_graph=own)
+        told[agent] = copy_config(
+            config,
+            _nodes=[pairs[k] for k in sorted(known)],
+            _own_graph=own,
+            _is_linked_to_all=len(known) == len(nodes)
+            and set(config.in_neighbours) == set(config.out_neighbours),
+        )
     return told
 
 

@@ -143,7 +143,8 @@ async def list_first_topics(url, awaited, count):
 
 
 @pytest.mark.mosquitto
-async def test_the_rules_without_a_graph_keep_direct_messages_private_and_senders_true(terminals):
+@pytest.mark.parametrize("neighbours", ["any", ["a", "b"]], ids=["any", "listed"])
+async def test_the_rules_without_a_graph_keep_direct_messages_private_and_senders_true(terminals, neighbours):
     logins = terminals.folder / "logins"
     logins.mkdir()
     grants = [access.Grant(name, "password", (), ()) for name in "abc"]
@@ -152,8 +153,8 @@ async def test_the_rules_without_a_graph_keep_direct_messages_private_and_sender
     await (await terminals.start("mosquitto -c")).expect("running")
     urls = {name: f"mqtt://{name}:password@127.0.0.1:{terminals.ports['1883']}" for name in "abc"}
     async with (
-        vicinal.connect(urls["a"], network="house", id="a", neighbours=["b"]) as a,
-        vicinal.connect(urls["b"], network="house", id="b", neighbours=["a"]) as b,
+        vicinal.connect(urls["a"], network="house", id="a", neighbours=neighbours) as a,
+        vicinal.connect(urls["b"], network="house", id="b", neighbours=neighbours) as b,
     ):
         forger = make_transport("builtin", parse_url(urls["c"]), "forger", print)
         await forger.open(WAIT)

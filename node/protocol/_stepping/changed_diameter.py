@@ -34,7 +34,8 @@ def note_measured_diameter(bound: int) -> None:
 def require_diameter_bound(helper: str, bound: int) -> None:
     """Raise ``ComponentTooSmall`` if the diameter may have grown beyond what a helper was given."""
     if (graph := REDUCED_GRAPH.get()) is not None and bound < graph.measured_diameter:
+        cause = f"without {list(graph.left_out)!r:.200}" if graph.left_out else "among unlisted members"
         raise ComponentTooSmall(
-            f"without {list(graph.left_out)!r:.200}, the diameter may exceed the {bound} that {helper} was "
+            f"{cause}, the diameter may exceed the {bound} that {helper} was "
             "given; expected the `diameter` of what survey or tree_sum returns in the same function"
         )

@@ -1,4 +1,4 @@
-"""The containers of docker/services can be stopped and started at will."""
+"""The containers of docker/services can be added, stopped and started at will."""
 
 import os
 import re
@@ -6,6 +6,7 @@ import shlex
 import subprocess
 import time
 import uuid
+from statistics import fmean
 
 import pytest
 import yaml
@@ -32,40 +33,54 @@ def test_the_mean_follows_the_containers_that_are_up(engine, tmp_path):
     mounts = [f"{folder}:{folder}:ro" for folder in os.environ.get(MOUNTS, "").split(":") if folder]
     override = tmp_path / "mounts.yaml"
     override.write_text(
-        yaml.safe_dump({"services": {name: {"volumes": [*mounts]} for name in ("broker", *"abc")}})
+        yaml.safe_dump({"services": {name: {"volumes": [*mounts]} for name in ("broker", "sensor")}})
     )
     files = os.pathsep.join([str(FILE), str(override)])
     project = {"COMPOSE_PROJECT_NAME": f"vicinal-test-{uuid.uuid4().hex[:8]}", "COMPOSE_FILE": files}
     options = {"env": os.environ | project, "stdin": subprocess.DEVNULL, "text": True}
 
-    def compose(words):
-        done = subprocess.run(["docker", "compose", *words.split()], capture_output=True, **options)
+    def docker(words):
+        done = subprocess.run(["docker", *words.split()], capture_output=True, **options)
         assert done.returncode == 0, done.stderr
-        return done.stdout
+        return done.stdout + done.stderr if words.startswith("logs") else done.stdout
 
-    def wait_for(**means):
+    def list_sensors():
+        return docker("compose ps --quiet sensor").split()
+
+    def wait_for_mean(sensors):
+        """Wait until each of these containers shows the mean of their readings."""
         deadline = time.monotonic() + WAIT
-        for service, mean in means.items():
-            while re.findall(r"mean (\S+)", logs := compose(f"logs {service}"))[-1:] != [f"{mean:.1f}"]:
-                assert time.monotonic() < deadline, logs
-                time.sleep(0.5)
+        while True:
+            logs = [docker(f"logs {sensor}") for sensor in sensors]
+            readings = [re.search(r"reading (\d+)", log) for log in logs]
+            if all(readings):
+                mean = f"{fmean(int(reading[1]) for reading in readings):.1f}"
+                if all(re.findall(r"mean (\S+)", log)[-1:] == [mean] for log in logs):
+                    return
+            assert time.monotonic() < deadline, logs
+            time.sleep(0.5)
+
+    def scale(count):
+        docker(f"compose up --detach --scale sensor={count}")
+        assert len(list_sensors()) == count
+        wait_for_mean(list_sensors())
 
     try:
-        compose("up --detach")
-        wait_for(a=22, b=22, c=22)
+        docker("compose up --detach")
+        first, *others = list_sensors()
+        wait_for_mean([first, *others])
+        scale(6)
+        assert first in list_sensors()  # it has not been replaced
         watch = shlex.split(re.search(r"docker compose exec .*", FILE.read_text())[0])
         with subprocess.Popen(watch, stdout=subprocess.PIPE, start_new_session=True, **options) as watching:
             assert " -> " in watching.stdout.readline()
-            compose("kill broker")
-        wait_for(a=18, b=21, c=27)
-        compose("stop c")
-        compose("start broker")
-        wait_for(a=19.5, b=19.5)
-        compose("kill a")
-        compose("start c")
-        wait_for(b=24, c=24)
-        compose("restart broker")
-        compose("start a")
-        wait_for(a=22, b=22, c=22)
+            docker("compose kill broker")
+        wait_for_mean([first])
+        docker(f"kill {first}")
+        docker("compose start broker")
+        wait_for_mean(list_sensors())
+        docker(f"start {first}")
+        wait_for_mean(list_sensors())
+        scale(2)
     finally:
-        compose("down --volumes")
+        docker("compose down --volumes")

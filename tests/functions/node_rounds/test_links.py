@@ -12,6 +12,8 @@ LARGE = bytes(5000)
 class End:
     """One end of a link, which keeps what it sends."""
 
+    id = "i"
+
     def __init__(self, terms=TERMS, now=10.5, **options):
         self.outbox = []
         self.links = Links(self, ["j"], terms, turns=["load"], clock=lambda: now, measure=len, **options)

@@ -69,7 +69,8 @@ async def run_rounds(
             over a link that works only one way. By default, all must take part. Each connected part of the
             others finds its own result, so the graph's size and diameter may be other than your rules say.
             ``all_settled``, ``tree_sum`` and ``survey`` measure them, and other helpers accept only a
-            diameter that was measured so.
+            diameter that was measured so. With ``neighbours="any"``, it is required, and the agents spend
+            half of it on finding each other.
         turns: if the node computes several quantities, all of them in the order of its calls. The intervals
             go to them in turn, and a call waits for one of its own. Give the same list and the same ``every``
             to all calls of all agents.
@@ -100,6 +101,10 @@ async def run_rounds(
     _require_function(function)
     _require_suitable_node(node)
     every, patience = _read_times(every, patience)
+    if node._has_any_neighbours and patience is None:
+        raise ValueError(
+            "run_rounds: with neighbours='any', expected patience=, in which to find the members"
+        )
     rules = _pack_copy(dict(node.rules), "node.rules")
     turns = read_turns(quantity, turns)
     require_one_channel_per_task(node)
@@ -110,9 +115,8 @@ async def run_rounds(
     timetable.add_call(terms, turns)
     measure = functools.partial(_measure_content, Encoder("message", node._wire_format))
     idle_since = timetable.idle_since
-    links = Links(
-        node, node.neighbours, terms, turns=turns, clock=clock, measure=measure, idle_since=idle_since
-    )
+    neighbours = None if node._has_any_neighbours else node.neighbours
+    links = Links(node, neighbours, terms, turns=turns, clock=clock, measure=measure, idle_since=idle_since)
     interval = Interval(node, links)
     await interval.wait_for_start()
     private = _pack_copy(node.private, "node.private")
@@ -167,7 +171,7 @@ def _require_function(function: object) -> None:
 
 
 def _require_suitable_node(node: Node) -> None:
-    if set(node.neighbours) != set(node.in_neighbours):
+    if node._has_one_way_edges():
         raise ValueError(f"run_rounds: agent {node.id} has one-way edges; expected an undirected graph")
     if node.parse is not None:
         raise ValueError("run_rounds: node.parse would get its messages; expected None, and Say(accepts=...)")

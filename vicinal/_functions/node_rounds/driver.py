@@ -40,7 +40,8 @@ class FunctionDriver:
     async def run(self) -> Any:
         """Return the function's value."""
         agent = self._agent
-        if left_out := agent.adapter.config.absent:
+        left_out = agent.adapter.config.absent
+        if left_out or self._node._has_any_neighbours:
             agent.adapter.run(REDUCED_GRAPH.set, ReducedGraph(left_out))
         protocol = agent.call_function()
         try:

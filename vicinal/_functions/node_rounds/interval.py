@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 WORKING_SHARE = 0.9  # in the rest, an agent that has run out of time can call again
 _LINGER_SHARE = 0.05  # the longest that an agent with a result repeats its last step
 _MIN_GREETINGS = 10  # that a neighbour gets within `patience`; arbitrary
+_BROADCAST_GREETINGS = 2  # either end's will do, so a link has twice as many chances; arbitrary
 _MIN_WAIT = 1e-4  # seconds; a shorter wait might not move a clock that counts from 1970
 _MAX_NAMED = 5  # neighbours in one error
 _SKIPPED = (
@@ -37,21 +38,23 @@ class Interval:
     async def wait_for_start(self) -> None:
         """Answer the neighbours until the interval begins."""
         while (seconds := self.links.terms.start - self._clock()) > 0:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(seconds, _MIN_WAIT)):
-                    async for sender, body in self._node:
-                        self.links.take(sender, body)
+            await self._listen(seconds)
 
     async def call_roll(self, patience: float | None) -> None:
         """Agree with the neighbours on who takes part, or raise ``TimeoutError``."""
         links = self.links
-        for j in links.all:
-            links.ask(j)
+        if links.is_gathering and patience:
+            await self._gather_members(patience / 2)
+            patience /= 2
+        called = len(links.active)
+        for j, link in links.active.items():
+            if not link.has_answered:
+                links.ask(j)
         absent = await self._wait(lambda link: link.has_answered, links.ask, patience)
         for j, link in absent.items():
             self._warn_of_absence(j, link)
         hears_somebody = not all(link.is_silent() for link in absent.values())
-        is_the_odd_one = hears_somebody and len(absent) == len(links.all)
+        is_the_odd_one = hears_somebody and len(absent) == called
         if is_the_odd_one or (absent and patience is None) or self._clock() >= self._deadline:
             raise self._give_up(absent)
         links.leave_out(absent)
@@ -81,6 +84,18 @@ class Interval:
             lambda j: links.repeat(j, links.step),
             _LINGER_SHARE * self._every,
         )
+
+    async def _gather_members(self, seconds: float) -> None:
+        for _ in range(_BROADCAST_GREETINGS):
+            self.links.greet_all()
+            await self._listen(seconds / _BROADCAST_GREETINGS)
+        self.links.is_gathering = False
+
+    async def _listen(self, seconds: float) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(max(seconds, _MIN_WAIT)):
+                async for sender, body in self._node:
+                    self.links.take(sender, body)
 
     async def _wait(
         self, is_ready: Callable[[Link], bool], remind: Callable[[Any], None], limit: float | None = None

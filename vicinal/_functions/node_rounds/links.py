@@ -14,6 +14,8 @@ neighbour can need more than its last two. A message names its sender's terms, o
 An agent counts a link in once it has had an answer over it, which shows that it works both ways. Step 0 says
 so. The function begins only when all such links have brought step 0 too, so both ends of a link agree on it,
 or one of them never sends a message of the function.
+
+A node that has no list of neighbours first broadcasts its greeting, and has a link to whomever it hears.
 """
 
 import math
@@ -31,6 +33,8 @@ _LARGE_STEP = 4096  # bytes; arbitrary
 
 class Sender(Protocol):
     """The part of a node through which the links send."""
+
+    id: Any
 
     def send(self, to: Any, body: object) -> None: ...
 
@@ -71,6 +75,7 @@ class Links:
     """An agent's links in one interval.
 
     Args:
+        neighbours: None if they are not listed.
         turns: the quantities that the agent computes.
         clock: returns the time on which the intervals are counted.
         measure: returns the bytes of a step's content.
@@ -79,6 +84,7 @@ class Links:
     Attributes:
         all: the link to each neighbour.
         active: the links to the neighbours that take part, and have not returned.
+        is_gathering: whether an unlisted member that is heard now can still take part.
         step: the number of the step that the agent is exchanging.
         retry: the seconds that it should wait for a step before it asks.
     """
@@ -86,7 +92,7 @@ class Links:
     def __init__(
         self,
         sender: Sender,
-        neighbours: Iterable[Any],
+        neighbours: Iterable[Any] | None,
         terms: Terms,
         *,
         turns: Sequence[str],
@@ -96,8 +102,9 @@ class Links:
     ) -> None:
         self.terms = terms
         self.clock = clock
-        self.all = {j: Link() for j in neighbours}
+        self.all = {j: Link() for j in neighbours or ()}
         self.active = dict(self.all)
+        self.is_gathering = self._are_unlisted = neighbours is None
         self.step = 0
         self.retry = _MIN_RETRY_SHARE * terms.every
         self._sender = sender
@@ -126,7 +133,7 @@ class Links:
     def send_step(self, contents: Mapping[Any, object], *, are_equal: bool = False) -> None:
         """Send the present step to each active neighbour, as one broadcast if possible."""
         step = self.step
-        if are_equal and contents and len(contents) == len(self.all):
+        if are_equal and contents and (self._are_unlisted or len(contents) == len(self.all)):
             self._sender.broadcast(("step", self._key, step, False, next(iter(contents.values()))))
         else:
             for j, content in contents.items():
@@ -144,6 +151,10 @@ class Links:
         """Ask a neighbour for the present step."""
         self._sender.send(j, ("ask", self._header, self.step))
 
+    def greet_all(self) -> None:
+        """Ask whoever is there for step 0."""
+        self._sender.broadcast(("ask", self._header, 0))
+
     def give_up(self) -> None:
         """Tell the neighbours that the agent moves on. It will answer no ask until its next call."""
         later = self.terms._replace(start=self.terms.start + len(self._turns) * self.terms.every)
@@ -154,8 +165,12 @@ class Links:
 
     def take(self, sender: Any, body: object) -> None:
         """Note what a message says, and answer it."""
-        if (link := self.all.get(sender)) is None:  # the agent's message to itself
-            return
+        if (link := self.all.get(sender)) is None:
+            if sender == self._sender.id:
+                return
+            link = self.all[sender] = Link()
+            if self.is_gathering:
+                self.active[sender] = link
         match body:
             case "step", int(key), int(step), bool(is_repeat), content:
                 if key == self._key:

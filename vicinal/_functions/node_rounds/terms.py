@@ -52,7 +52,9 @@ class Terms(NamedTuple):
             return "has other rules"
         if theirs.every != self.every:
             return f"has every={theirs.every:g}, and not {self.every:g}"
-        if not self.start <= their_time < self.start + self.every:
+        end = self.start + self.every
+        # After a pause, it is this agent that is late.
+        if not self.start <= their_time < end and now < end:
             offset = their_time - now
             return f"has a clock that is about {abs(offset):,.1f} s {'ahead' if offset > 0 else 'behind'}"
         return None

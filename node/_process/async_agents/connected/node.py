@@ -39,7 +39,8 @@ class ConnectedNode(Node):
 
         - ``connected``: whether the node's messages now reach the broker.
         - ``sent``: the messages that the agent has sent, including lost ones. A broadcast counts once.
-        - ``received``: the messages and replies of each neighbour, by its name as text.
+        - ``received``: the messages and replies of each neighbour, by its name as text. With
+          ``neighbours="any"``, these counts begin anew whenever 1,000 ids have gathered.
         - ``dropped``: the messages that this node has discarded, by reason. Its own are dropped as
           ``disconnected`` or ``send-buffer-full``. Others are, for example, ``unreadable``, ``inbox-full``,
           ``late-reply``, or ``body`` if ``parse`` has refused them.
@@ -47,7 +48,8 @@ class ConnectedNode(Node):
         """
         driver, port = self.__driver, self._port
         traffic = port.traffic
-        senders = {str(self._senders[agent]): agent for agent in port.config.in_neighbours}
+        agents = list(traffic.heard_from) if self._has_any_neighbours else port.config.in_neighbours
+        senders = {str(self._senders[agent]): agent for agent in agents}
         return {
             "connected": driver.is_connected,
             "sent": traffic.sent,
