@@ -24,6 +24,8 @@ from vicinal._caller.threads.hidden_interrupts import defer_interrupts
 from vicinal._caller.threads.pool_steps import REQUEST_POLL_SECONDS, StepRequests, WorkerContext
 from vicinal.errors import Interrupted, RunFailed
 from vicinal.node._process import ending, unclosed_archives, unclosed_files
+from vicinal.node._process.logs.delivery import AgentLog
+from vicinal.node._process.logs.forwarding import forward_log
 from vicinal.node._user_code.importable import list_own_import_roots
 from vicinal.node._user_code.imports import extend_import_path
 from vicinal.node._user_code.scripts.main_guard import hide_unguarded_script
@@ -78,15 +80,20 @@ def map_in_processes[Item, Outcome](
         return
     remaining = iter(items)
     with open_workers_folder() as folder:
-        while lost := (yield from _map_in_one_pool(work, remaining, jobs, on_progress, folder)):
+        log = AgentLog.open(folder, _fail)
+        while lost := (yield from _map_in_one_pool(work, remaining, jobs, on_progress, folder, log)):
             for item in lost:
-                if (yield from _map_in_one_pool(work, iter([item]), 1, on_progress, folder)):
+                if (yield from _map_in_one_pool(work, iter([item]), 1, on_progress, folder, log)):
                     if if_killed is None:
                         raise RunFailed(
                             f"a worker process was killed twice while it ran {getattr(item, 'name', item)}; "
                             f"free some memory, or run it with {spell_option('jobs', 1)} to see the cause"
                         )
                     yield item, if_killed()
+
+
+def _fail(notice: str) -> None:
+    raise RunFailed(notice)
 
 
 def count_usable_jobs(jobs: int) -> int:
@@ -118,6 +125,7 @@ def _map_in_one_pool[Item, Outcome](
     jobs: int,
     on_progress: Callable[..., None],
     folder: str | None,
+    log: AgentLog | None,
 ) -> Generator[tuple[Item, Outcome], None, list[Item]]:
     """Yield outcomes until the items end or a worker is killed. Return the items that were lost."""
     context = WorkerContext()
@@ -129,7 +137,8 @@ def _map_in_one_pool[Item, Outcome](
     deliveries.cancel_join_thread()
     pickled_work = pickle.dumps(work)
     unstarted = limit_pool_size(jobs)
-    arguments = (stop, reports, deliveries, steps, folder, list_own_import_roots(), is_progress_announced())
+    roots = list_own_import_roots()
+    arguments = (stop, reports, deliveries, steps, folder, roots, is_progress_announced(), log is not None)
     executor = futures.ProcessPoolExecutor(unstarted, context, _start_worker, arguments)
     waiting: dict[futures.Future[Outcome], Item] = {}
     lost: list[Item] = []
@@ -147,6 +156,8 @@ def _map_in_one_pool[Item, Outcome](
                 return lost
             with defer_interrupts():  # one could leave a future locked, and the pool would never shut down
                 done = futures.wait(waiting, POLL_INTERVAL, futures.FIRST_COMPLETED).done
+            if log is not None:
+                log.deliver_all()
             while not reports.empty():
                 on_progress(*reports.get())
             for future in done:
@@ -168,6 +179,8 @@ def _map_in_one_pool[Item, Outcome](
         stop.value = True
         executor.shutdown(cancel_futures=True)
         _close_deliveries(deliveries)
+        if log is not None:
+            log.deliver_all()
 
 
 def _close_deliveries(deliveries: Queue[bytes]) -> None:
@@ -199,6 +212,7 @@ def _start_worker(
     folder: str | None,
     import_roots: list[str],
     has_progress: bool,
+    forwards_log: bool,
 ) -> None:
     global _stop, _report, _work
     reports.cancel_join_thread()  # unread reports must not keep the worker alive
@@ -208,6 +222,8 @@ def _start_worker(
     ending.prepare_process()
     if has_progress:
         print_above_progress()
+    if folder is not None and forwards_log:
+        forward_log(folder)
     unclosed_archives.close_archives_at_exit()
     # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
     Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)

@@ -55,6 +55,7 @@ class HostProcesses:
         all_forked: set once every host is ready for its start message, or has exited.
         exit_seconds: how long ``close`` waits for the user's code to end, or 0 if the hosts run none.
         on_slow_exit: called with the hosts that take longer, before they are interrupted.
+        on_user_code_end: called after that wait, while the ``temporary`` folders still exist.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class HostProcesses:
         self.all_forked = asyncio.Event()
         self.exit_seconds = 0.0
         self.on_slow_exit: Callable[[list[int]], None] = lambda hosts: None
+        self.on_user_code_end: Callable[[], None] = lambda: None
         self._count = count
         self._modules = played
         self._temporary = temporary
@@ -153,6 +155,7 @@ class HostProcesses:
         try:
             if self.exit_seconds:
                 await self._let_user_code_end()
+                self.on_user_code_end()
         finally:
             self._launcher.dismiss_server()
         try:
