@@ -10,6 +10,7 @@ Read ``imports.py`` first, which turns a name ``module:name`` into an object. Th
 - ``scripts``: how does the code of a script or notebook reach another process?
 - ``shared_state``: which variables does the agents' code mention, and do their values differ?
 - ``own_variables``: how does each agent in one process get its own copy of them?
+- ``patches``: would another process call the real function behind a test's patch?
 - ``classes.py``: how does the receiver of a message find the class of an instance in it?
 
 These terms recur:

@@ -70,23 +70,11 @@ def find_current_values(
             compute those itself, or ``Path(__file__).with_name("data.csv")`` would lead to this machine's
             folder.
     """
-
-    def can_send(value: object, max_bytes: int | None) -> bool:
-        if type(value) in (int, float, bool, type(None)):
-            return True
-        from vicinal.node._user_code.scripts.pickler import NotCopyable, ScriptPickler
-
-        try:
-            ScriptPickler(max_bytes).make_copy(value, input_tables)
-        except NotCopyable:
-            return False
-        return True
-
     unasked, suspects = [], []
     for variable in list_module_values(code):
-        if not for_other_machines and can_send(variable.value, _SMALL_VALUE_BYTES):
+        if not for_other_machines and can_send(variable.value, input_tables, _SMALL_VALUE_BYTES):
             unasked.append(variable)
-        elif can_send(variable.value, None):
+        elif can_send(variable.value, input_tables):
             suspects.append(variable)
     if not suspects:
         return CurrentValues(unasked, ())
@@ -94,6 +82,19 @@ def find_current_values(
 
     changed = list_unlike_import([(x.module, str(x.path[0])) for x in suspects])
     return CurrentValues(unasked, [x for x in suspects if (x.module, x.path[0]) in changed])
+
+
+def can_send(value: object, input_tables: Sequence[object] = (), max_bytes: int | None = None) -> bool:
+    """Return whether a value can be copied to another process."""
+    if type(value) in (int, float, bool, type(None)):
+        return True
+    from vicinal.node._user_code.scripts.pickler import NotCopyable, ScriptPickler
+
+    try:
+        ScriptPickler(max_bytes).make_copy(value, input_tables)
+    except NotCopyable:
+        return False
+    return True
 
 
 def copy_value(

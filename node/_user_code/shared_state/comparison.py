@@ -14,6 +14,7 @@ from typing import NamedTuple
 from vicinal._base.notice import Notice
 from vicinal._base.spelling import format_name_list
 from vicinal.node._user_code.imports import import_object
+from vicinal.node._user_code.shared_state.contents import holds_mock
 from vicinal.node._user_code.shared_state.digests import digest_value
 from vicinal.node._user_code.shared_state.variables import AgentCode
 
@@ -51,11 +52,13 @@ def digest_variables(
     objects: Sequence[object] = (),
     *,
     without_script: bool = False,
+    without_mocks: bool = False,
     parameters: Container[str] = (),
 ) -> VariableDigests | None:
     """Return the digests of the variables that the agents' code mentions, or None if they cannot be read.
 
     Args:
+        without_mocks: whether to leave out mocks, for a caller that sends them or refuses their loss.
         parameters: the class attributes whose values the agents get from the scenario.
     """
     digests = defaultdict[str, set[str]](set)
@@ -67,6 +70,8 @@ def digest_variables(
         for label, value in (*_label_functions(objects), *code.list_values(without_script=without_script)):
             label = label.replace("__mp_main__.", "")  # the script's name in a pool's worker
             if label.rpartition(".")[2] in parameters:
+                continue
+            if without_mocks and holds_mock(value, code.is_users_class):
                 continue
             # Skip paths. One that the program has set is sent anyway, and any other may rightly differ,
             # because it is derived from `__file__`.

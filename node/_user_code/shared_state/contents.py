@@ -50,6 +50,17 @@ def is_mock(value: object) -> bool:
     return issubclass(type(value), getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ()))
 
 
+def holds_mock(value: object, is_users: Callable[[type], bool]) -> bool:
+    """Return whether a value is a mock or holds one, as a function that ``autospec`` has made does."""
+    if "unittest.mock" not in sys.modules:
+        return False
+    for part in list_parts(value, is_users):
+        attributes = None if issubclass(type(part), type | ModuleType) else read_instance_dict(part)
+        if any(map(is_mock, (part, *(attributes or {}).values()))):
+            return True
+    return False
+
+
 def list_children(value: Any, is_users: Callable[[type], bool], limit: int) -> Iterable[object] | None:
     """Return what a value holds directly, or None if it is not opened. ``limit`` is for a dict's entries."""
     kind = type(value)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._explore.setup import log_notice
 from vicinal.errors import UserError
+from vicinal.node._user_code.patches.lost_patches import describe_lost_patches
 from vicinal.node._user_code.scripts.copying import copy_value, find_current_values
 from vicinal.node._user_code.shared_state.comparison import describe_differences, digest_variables
 from vicinal.node._user_code.shared_state.variables import CACHED_FUNCTION, AgentCode
@@ -37,12 +38,15 @@ class SearchTask:
         copies_script: whether workers get a copy of the script's code, instead of importing it, and the
             current values of the user's modules.
     Raises:
-        NeedsOneProcess: if the arguments cannot be sent.
+        NeedsOneProcess: if the arguments cannot be sent, or workers would lack a patch.
     """
 
     def __init__(self, setup: Setup, options: SearchOptions, *, copies_script: bool) -> None:
         arguments = (replace(setup, warn=log_notice, notify=log_notice), options)
         definitions = _list_definitions(arguments)
+        code = AgentCode(_name_agent(setup), definitions)
+        if lost := describe_lost_patches(code):
+            raise NeedsOneProcess(lost)
         variables = digest_variables(_name_agent(setup), definitions, without_script=copies_script)
         if variables is None:
             raise NeedsOneProcess(_NOT_COMPARED)
@@ -51,7 +55,7 @@ class SearchTask:
             self._data = pickle.dumps((*arguments, variables))
             return
         try:
-            values = find_current_values(AgentCode(_name_agent(setup), definitions))
+            values = find_current_values(code)
             self._data = copy_value((*arguments, variables, values), [setup.agent])
         except UserError as error:
             raise NeedsOneProcess(str(error)) from None
