@@ -31,6 +31,10 @@ def spell_out_objects(section: dict[str, Any]) -> None:
             section["backbone"] = backbone | {"edges": [cells for _, cells in frame[1]]}
     if "flows" in section:
         section["flows"] = flows = wrap_flows(section["flows"])
+        if isinstance(flows, dict) and read_data_frame(flows.get("file"), "environment.flows.file"):
+            raise invalid(
+                "environment.flows.file", "got a frame", "a file's path, or the frame as flows itself"
+            )
         if isinstance(flows, dict) and not isinstance(flows.get(ROWS, {}), dict | list):
             flows[ROWS] = _list_rows(flows[ROWS])
 
@@ -61,6 +65,7 @@ def inline_edge_rows(section: dict[str, Any]) -> list[str]:
     listed: dict[str, Any] = {
         "nodes": [*dict.fromkeys(end for arc in arcs for end in arc[:2])],
         "multigraph": True,
+        "format": "edges",  # unlike edges that a user has listed, these get the notices of a file
     }
     if len(names) > 2:
         if backbone.get("capacity_by") not in (None, names[2]):
