@@ -28,6 +28,15 @@ def test_the_report_has_the_clock_times_and_a_notice_names_the_hour():
     assert all(part in notice for part in ("car.arrive", "02:00", '"08:00"'))
 
 
+@pytest.mark.extended("a recorded run and its page")
+def test_a_saved_page_lacks_the_stays(tmp_path):
+    problem = state_problem("1h", arrive=8, depart=17)
+    result = vicinal.run(EDGES, "clearing", **problem, lockstep=True, out=tmp_path / "run")
+    assert "car arrives" in result.report()
+    result.save_page(tmp_path / "run.html")
+    assert "car arrives" not in (tmp_path / "run.html").read_text()
+
+
 @pytest.mark.parametrize(
     ("step", "stay"),
     [

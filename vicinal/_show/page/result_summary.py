@@ -23,6 +23,7 @@ from vicinal._show.outcome_text import (
     sort_names,
 )
 from vicinal._show.result_table import has_world, list_world_rows, result_sections
+from vicinal.interface._declarations.input_reading import COUNTED_STAYS
 from vicinal.node.protocol._measuring.evidence import NOT_CHECKED
 from vicinal.node.protocol._rules.world import WORLD_PREFIX
 
@@ -78,7 +79,8 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             if row.holds is not None
         ],
         "groups": [
-            {"title": title, "rows": [asdict(row) for row in rows]} for title, rows in result_sections(result)
+            {"title": title, "rows": [asdict(row) for row in rows if row.name != COUNTED_STAYS]}
+            for title, rows in result_sections(result)
         ],
     }
 

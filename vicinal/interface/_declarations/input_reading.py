@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 # The subject of the line that says which inputs were averaged. The checks then hold only for the means.
 AVERAGED = "averaged"
+COUNTED_STAYS = "stays given in periods"  # these are private inputs, so a page leaves their line out
 
 
 class InputReading(str):
