@@ -96,13 +96,6 @@ def test_a_pause_within_a_call_is_not_taken_for_a_sleep(caplog):
     assert not caplog.messages
 
 
-def test_an_agent_that_wakes_in_a_later_interval_does_not_blame_a_clock(caplog):
-    pause = {"kind": "pause", "agents": ["a"], "at": 5.05, "lasts": 5.5}
-    calls = list_calls(TRIANGLE, {"latency": 0.1, "event": [pause]}, duration=20, patience=1)
-    assert "clock" not in calls["a"][0][1]
-    assert not caplog.messages
-
-
 def test_large_steps_do_not_flood_a_slow_link():
     calls = list_calls(TRIANGLE, {"bandwidth": 1_000_000}, duration=10, hops=4, padding=400_000)
     assert [outcome for own in calls.values() for _, outcome in own] == [3] * 3

@@ -85,6 +85,16 @@ def test_a_neighbour_learns_that_the_agent_has_given_up():
     assert b.link.mismatch is None
 
 
+@pytest.mark.parametrize(
+    ("now", "blames_clock"), [(10.5, True), (15.5, False)], ids=["in time", "after a pause"]
+)
+def test_an_ask_for_a_later_interval_shows_a_wrong_clock_only_to_an_agent_that_is_not_late(now, blames_clock):
+    later, b = End(TERMS._replace(start=15.0)), End(now=now)
+    later.links.ask("j")
+    later.carry_to(b)
+    assert ("clock" in (b.link.mismatch or b.link.departure)) == blames_clock
+
+
 @pytest.mark.parametrize(("idle_since", "was_skipped"), [(1.0, True), (6.0, False)])
 def test_an_ask_shows_a_skipped_interval_only_if_that_began_between_two_calls(idle_since, was_skipped):
     earlier, b = End(TERMS._replace(start=5.0)), End(idle_since=idle_since)
