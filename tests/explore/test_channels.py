@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import datetime
 import enum
+from dataclasses import dataclass
 
 import numpy as np
 import pytest
@@ -170,6 +171,26 @@ def test_inputs_are_those_of_the_node_until_they_are_assigned():
 
     result = run_alone(agent, private={"a": 0}, rules={"k": 1}).results["a"]
     assert result == (5, 1, {"k": 1}, {"k": 1}, {"period": 2}, 3)
+
+
+@dataclass
+class Offer:
+    price: int
+
+
+async def offer_on_a_channel(node):
+    node.channel("x").private = Offer(3)
+    await asyncio.sleep(10)
+    return node.channel("x").private.price
+
+
+@pytest.mark.shared_state
+def test_an_assignment_to_a_channel_is_not_taken_for_one_to_a_class(caplog):
+    with Simulation(PAIR, offer_on_a_channel) as sim:
+        sim.advance(1)
+        sim.kill("a", down=1)
+        assert sim.run().results == {"a": 3, "b": 3}
+    assert not caplog.records
 
 
 # The store

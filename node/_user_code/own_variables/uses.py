@@ -184,6 +184,8 @@ def _list_own_uses(code: CodeType) -> Iterator[Use]:
                 continue  # the assignment has its own entry
             first = index - 2 if letters[index - 1] == "A" else index  # in `a.b += 1`, where `b` is loaded
             owner = instructions[chain[first - 1] if first > 0 else chain[0] - 1].argval
+            if letters[:first][-2:] == [".channel ", "("]:  # unlike another call, it cannot return a class
+                owner = "channel()"
             is_passed_on = re.fullmatch(_PATH, tail)
             yield Use(
                 _SCOPES[scope],
