@@ -61,7 +61,7 @@ PATTERNS = {
     "HARMLESS": ("19 %; per hour; per car; US$", "%; per min"),
     "PER_OTHER_TIME": ("per 15 min", "per hour"),
     "UNKNOWN_UNIT": ("GW; 11kW; lb/; per year", "cost per"),
-    "UNKNOWN_BRACKET": ("km; 0-100; h", "Normal Tariff"),
+    "UNKNOWN_BRACKET": ("km; 0-100; h; -", "Normal Tariff"),
 }
 
 
@@ -106,7 +106,7 @@ def test_a_pattern_matches_what_its_name_says(name):
     ("dimension", "size", "headings"),
     [
         (POWER, 1000, "Duluth MN (kW); duluth_mn_kw; Thousand Oaks (kW); Pmax/kW; Load (kW, daily mean)"),
-        (POWER, 1000, "Power (Level 2) (kW); kW HP; kW up/down; kWh/h; kJ/s; kW-1; kW per unit"),
+        (POWER, 1000, "Power (Level 2) (kW); kW HP; kW up/down; kWh/h; kJ/s; kW-1; kW per unit; kW (-)"),
         (POWER, 10**9, "Load (gigawatts); Load [GW]"),
         (POWER, Fraction(1000, 24), "Load (kWh/day); kWh a day; Use (kWh) per day; load_kwh_per_day"),
         (POWER, 4000, "kWh/15 min; kWh/0.25h; kWh per quarter hour"),

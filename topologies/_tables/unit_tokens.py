@@ -105,7 +105,7 @@ _SPELLINGS = (
         r"(?i)(?:[°˚]|\bo(?=(?-i:[CF]))|\bdeg(?:rees?)?\.?|\bgrad) ?([cfk])(?:elsius|ahrenheit|elvin)?\b",
         r"°\1",
     ),
-    (r"(?i)\bp\.u\b\.?|(?<=[(\[])-(?=[)\]])", "pu"),
+    (r"(?i)\bp\.u\b\.?", "pu"),
     (r"(?i)\bper-unit\b", "per unit"),
     (r"(?i)(cost|price|preis|tariff)s? (?=[km]wh\b)", r"\1/"),
     (r"(?i)\bper cent\b", "%"),
@@ -208,6 +208,7 @@ def _classify(word: str, is_price: bool, is_bracket: bool) -> Kind:
     return Kind.WORD if is_latin and len(word) > 3 else Kind.SHORT_WORD
 
 
+@functools.lru_cache(maxsize=4096)
 def read_symbol(token: str) -> Symbol:
     """Return the meaning of a token of the kind ``WATTS``, ``HOUR``, ``TIME`` or ``DEGREE``."""
     if seconds := seconds_per_unit(token):
