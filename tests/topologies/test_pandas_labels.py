@@ -109,7 +109,7 @@ CASES = [
     *(("dynamic-game", game, None) for game in (contribution, typed_game)),
     *((name, types, None) for name in ("fair", "fair-bayesian", "clarke", "peak-price")),
     *((name, private_goods, WANTS) for name in ("private-goods", "summary")),
-    ("public-goods", lambda by: {"floor": by(["height"], [1.0])}, WANTS),
+    ("public-goods", lambda by: {"floor": 1.0}, WANTS),  # features have no names
     *((name, links, LOGS) for name in ("unicast", "multicast", "linear")),
     *((name, bandwidth, None) for name in ("maxmin", "trading-post")),
     *((name, market, None) for name in ("proportional", "proportional-gossip")),
@@ -256,6 +256,11 @@ def test_goods_without_names_are_read_by_position_unless_two_inputs_differ_in_or
         read(utilities=WANTS, environment={"capacities": stock, "ceiling": most[::-1]})
     private, _ = read(utilities=WANTS, capacities=stock, environment={"ceiling": most[::-1]})  # the advice
     assert private == expected[0]
+
+
+def test_a_dict_for_goods_without_names_is_refused_because_it_may_be_by_agent():
+    with pytest.raises(ScenarioError, match=r"environment\.floor: got "):
+        read(utilities=WANTS, environment={"capacities": [10, 20], "floor": {"a": 1, "b": 2}})
 
 
 def test_an_unknown_label_is_refused_with_its_key():

@@ -19,7 +19,7 @@ from vicinal.topologies._loading.validation_errors import fields_by_key
 from vicinal.topologies._sections.key_paths import look_up, split_key
 from vicinal.topologies._sections.overrides import TimedValues, to_builtin_types
 from vicinal.topologies._tables.agent_table import AGENT_COLUMN
-from vicinal.topologies._tables.named_lists import KeyPath, spell_name
+from vicinal.topologies._tables.named_lists import ORDERED_TAG, KeyPath, can_match_names, spell_name
 
 if TYPE_CHECKING:
     from vicinal.interface.environment import Environment
@@ -178,9 +178,12 @@ class LabelReader:
             entries = table.tolist()
         else:  # as objects, whole numbers stay whole beside floats
             entries = [row.dropna() for _, row in table.astype(object).iterrows()]
-        if not (pattern or lists) or self._are_names(table.index, path):
-            return dict(zip(table.index.tolist(), entries, strict=True))
-        return table if table.ndim == 1 else entries
+        if (pattern or lists) and not self._are_names(table.index, path):
+            return table if table.ndim == 1 else entries
+        named = dict(zip(table.index.tolist(), entries, strict=True))
+        if pattern and path[:-1] != self._agent_table and not can_match_names(self._names[pattern], named):
+            named[ORDERED_TAG] = True
+        return named
 
     def _find_column_of_names(self, labels: Any, pattern: KeyPath) -> Any:
         """Return the Series that lists the names for a list, if it has these labels too."""

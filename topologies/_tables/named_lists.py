@@ -1,6 +1,6 @@
 """Turn a table by name, such as ``floor = { gas = 1, water = 2 }``, into the list that its key stores."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_key_path, format_name_list, invalid
@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from vicinal.interface.environment import Environment
 
 type KeyPath = tuple[str, ...]  # in a pattern, "*" stands for every entry of a table or a list
+# This key marks a table that was a pandas Series, whose order counts if its things turn out to have no names.
+ORDERED_TAG = "vicinal:ordered"
 
 
 def spell_name(name: object) -> str:
@@ -21,7 +23,8 @@ def spell_name(name: object) -> str:
 def order_named_lists(data: dict[str, Any], environment: Environment, notes: list[str]) -> None:
     """Replace the tables by name in an unvalidated scenario with lists in the order of the names.
 
-    Things without names are counted as they are listed.
+    Things without names are counted as a Series or a utility lists them. Validation refuses any other
+    table for them.
 
     Raises:
         Invalid: for an unknown or a missing name, or if unnamed things are listed in two orders.
@@ -34,9 +37,12 @@ def order_named_lists(data: dict[str, Any], environment: Environment, notes: lis
             continue
         for path, container in tables:
             key, row = format_key_path(path), container[path[-1]]
+            is_ordered = row.pop(ORDERED_TAG, False) or path[:2] == ("utilities", "agents")
             table = NamedValues({"": {spell_name(name): x for name, x in row.items()}}, {"": ""}, key=key)
-            if _can_match(names, table.columns):
+            if can_match_names(names, table.columns):
                 container[path[-1]] = table.ordered_row("", [spell_name(name) for name in names])
+                continue
+            if not is_ordered:
                 continue
             first = first or (key, table.columns)
             if table.columns != first[1] and set(table.columns) == set(first[1]):
@@ -47,11 +53,11 @@ def order_named_lists(data: dict[str, Any], environment: Environment, notes: lis
             container[path[-1]] = table.ordered_row("", table.columns)
 
 
-def _can_match(names: object, labels: list[str]) -> bool:
+def can_match_names(names: object, labels: Iterable[object]) -> bool:
     """Return whether things have names. Those that are numbers, such as types, have none for a text."""
-    if not isinstance(names, list | tuple):
+    if not (isinstance(names, list | tuple) and names):
         return False
-    return any(isinstance(name, str) for name in names) or not any(x[:1].isalpha() for x in labels)
+    return any(isinstance(name, str) for name in names) or not any(str(x)[:1].isalpha() for x in labels)
 
 
 def _order_rows(
