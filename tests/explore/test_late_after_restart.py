@@ -35,7 +35,7 @@ def search(**options):
 
 @pytest.fixture
 def runs(monkeypatch):
-    """Collect the runs of a search."""
+    """Collect the runs of a search, after the one without faults."""
     played = []
     play = Explorer._play
 
@@ -71,7 +71,7 @@ def test_no_message_is_held_without_hold():
 
 def test_the_runs_count_in_the_budget_and_keep_the_other_limits(runs):
     tried = search(always=[lambda net: True], without=["duplicate"], quiet=2)
-    assert (tried.runs, tried.steps) == (len(runs), sum(run.steps + 50 for run in runs))
+    assert (tried.runs, tried.steps) == (1 + len(runs), sum(run.steps + 50 for run in runs))
     assert list_late_runs(runs[: len(runs) // 2])
     events = [event for run in list_late_runs(runs) for event in run.events]
     assert max(map(event_end_time, events)) < 2
