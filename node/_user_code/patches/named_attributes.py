@@ -51,7 +51,7 @@ def list_named_attributes(code: AgentCode) -> Iterator[Variable]:
         holders += list_parts(value, code.is_users_class)[1:]
     holders += (value for _, value in code.list_function_state())
 
-    tables = map(vars, (*code.classes, *code.modules.values()))
+    tables = [vars(x) for x in (*code.classes, *code.modules.values())]
     foreign_names = names - {name for table in tables for name, x in table.items() if _is_own(x, code)}
     seen = set[int]()
     for value in holders:  # the list grows
@@ -64,8 +64,8 @@ def list_named_attributes(code: AgentCode) -> Iterator[Variable]:
                     holders.append(variable.value)
 
 
-def _is_own(value: object, code: AgentCode) -> bool:
-    function = value.__func__ if type(value) in (staticmethod, classmethod) else value  # type: ignore[attr-defined]
+def _is_own(value: Any, code: AgentCode) -> bool:
+    function = value.__func__ if type(value) in (staticmethod, classmethod) else value
     return type(function) is FunctionType and function in code.functions
 
 

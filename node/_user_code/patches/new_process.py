@@ -94,7 +94,8 @@ def answer_request() -> None:
         answer = os.dup(1)
         os.dup2(2, 1)  # the modules may print
         # A module must not empty the caller's log.
-        logging.FileHandler._open = lambda handler: io.StringIO()  # type: ignore[method-assign,assignment,return-value]
+        handler_class: Any = logging.FileHandler
+        handler_class._open = lambda handler: io.StringIO()
         sys.path[:], sys.argv[:] = request["path"], request["arguments"]
         extend_import_path(request["roots"])
         for module in request["modules"]:
