@@ -12,7 +12,7 @@ from tests.show.figures.inspection import read_notes
 from vicinal import Failure, Simulation
 from vicinal._cli.entry_point import main
 from vicinal._show.outcome_text import _format_vector
-from vicinal._show.page.gallery import _summarise_run
+from vicinal._show.page.listed_run import summarise_run
 from vicinal._show.page.scene import read_scene
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._graphs.agent_names import name_agents_in
@@ -148,7 +148,7 @@ def test_islands_list_their_nodes_by_number():
 
 def test_the_list_of_runs_names_the_node_with_a_wrong_value():
     result = run_with_answer([((0, 0), (0, 1))], 1, expected={(0, 0): 1, (0, 1): 2})
-    assert "agent (0, 1) returned" in _summarise_run(Path(result.run_dir))["text"]
+    assert "agent (0, 1) returned" in summarise_run(Path(result.run_dir))["text"]
 
 
 def test_a_table_with_the_key_0_is_no_list():

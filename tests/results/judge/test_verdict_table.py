@@ -17,7 +17,7 @@ from tests.results.judge import verdict_subjects as subjects
 from tests.results.judge.verdict_subjects import all_ok, all_return_42, answer, greet, store
 from vicinal import Simulation, agents, explore, search
 from vicinal._cli import entry_point
-from vicinal._show.page.gallery import _summarise_run
+from vicinal._show.page.listed_run import summarise_run
 from vicinal.agents import Operation, Register, linearizable
 from vicinal.mechanisms import testing as kit
 
@@ -409,7 +409,7 @@ def test_every_view_words_a_verdict_alike(mechanism, state, words, tmp_path, mon
     assert (result.passed, result.verdict) == (True, words if state == "unchecked" else "kept")
     assert words in repr(result)
     assert words.capitalize() in result._repr_html_()
-    assert _summarise_run(Path("run"))["state"] == state
+    assert summarise_run(Path("run"))["state"] == state
     command("show", "run")
     assert words in capsys.readouterr().out
     command("run", scenario, scenario, "--lockstep", "--quiet")

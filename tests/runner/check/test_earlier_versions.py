@@ -13,7 +13,7 @@ import vicinal
 from tests.runner.check import tampering
 from vicinal._cli.entry_point import main
 from vicinal._results.judge.stored_verdict import NEW_FINDING
-from vicinal._show.page.gallery import _summarise_run
+from vicinal._show.page.listed_run import summarise_run
 from vicinal._show.page.run_follower import RunFollower
 from vicinal._show.page.scene import read_scene
 from vicinal.interface import plugins
@@ -89,7 +89,7 @@ def test_a_milder_judge_does_not_pass_a_run_that_has_failed(monkeypatch):
     verdict = json.loads((directory / "result.json").read_text())["verdict"]
     edit(directory / "result.json", verdict=f"{verdict}; 0 agents did not converge")
     result = vicinal.open_run(directory)
-    assert (result.passed, result.verdict, _summarise_run(directory)["text"]) == (False, verdict, verdict)
+    assert (result.passed, result.verdict, summarise_run(directory)["text"]) == (False, verdict, verdict)
     assert [check.name for check in result.checks if check.verdict == "fail"] == [EFFICIENCY]
     assert verify_run_directory(directory).failed == ("stored-verdict",)
 
