@@ -223,7 +223,10 @@ class Encoder:
         except OverflowError:  # an integer beyond all floats
             return False
         self._entries += row_entries
-        self.size += len(codec.pack(tuple(items), typed_arrays=True))
+        if kinds == {float} and numbers is items:
+            self.size += measure_header(len(items)) + FLOAT_BYTES * len(items)
+        else:
+            self.size += len(codec.pack(tuple(items), typed_arrays=True))
         return True
 
     def _encode_dict(self, table: dict[Any, Any], depth: int) -> Any:
