@@ -46,3 +46,14 @@ def _wrap_path(value: Any) -> Any:
     if isinstance(value, dict) and isinstance(value.get("file"), PurePath):
         return value | {"file": str(value["file"])}
     return value
+
+
+def without_backbone_positions(sections: dict[str, Any]) -> dict[str, Any]:
+    """Return a scenario's sections without ``environment.backbone.pos``, which only a drawing reads."""
+    environment = sections.get("environment")
+    if not isinstance(environment, dict) or environment.get("kind") != "network":
+        return sections
+    if not isinstance(backbone := environment.get("backbone"), dict):
+        return sections
+    backbone = {key: value for key, value in backbone.items() if key != "pos"}
+    return sections | {"environment": environment | {"backbone": backbone}}

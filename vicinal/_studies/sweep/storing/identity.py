@@ -19,6 +19,7 @@ from vicinal.errors import UserError
 from vicinal.interface.errors import format_name_list
 from vicinal.node._user_code.scripts.code_digest import digest_value
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.network_objects import without_backbone_positions
 from vicinal.topologies._sections.overrides import key_of, parse_toml_value
 
 if TYPE_CHECKING:
@@ -104,14 +105,14 @@ class SweepIdentity:
     def _describe_scenario(
         self, text: str, overrides: Sequence[str], *, runs_function: bool
     ) -> dict[str, str]:
-        """Return the parts of a scenario's text. Its title and ``[notices]`` do not count."""
+        """Return the parts of a scenario's text. Its title, ``[notices]`` and map do not count."""
         sections = (json.loads if text.lstrip().startswith("{") else tomllib.loads)(text)
         sections = {name: section for name, section in sections.items() if name not in ("title", "notices")}
         topology = sections.get("topology")
         attributes = topology.pop("attributes", None) if isinstance(topology, dict) else None
         values = [parse_toml_value(override.partition("=")[2]) for override in overrides]
         return {
-            "scenario": _hash_settings(sections),
+            "scenario": _hash_settings(without_backbone_positions(sections)),
             f"{_DATA}: the attributes of the graph": _hash_settings(attributes if runs_function else None),
             **self._describe_code(_list_code_names([sections, values])),
         }
