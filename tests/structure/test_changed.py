@@ -45,6 +45,7 @@ def test_the_paths_without_a_mirror_image_exist():
         ("vicinal/_cli/deploy_command.py", {"cli", "deploy"}),
         ("vicinal/_cli/plot_command.py", {"cli", "show/figures"}),
         ("node/_arrays/references.py", {"node", "runner/arrays"}),
+        ("node/_process/async_agents/connected/storage.py", {"node/process", "deploy/connect"}),
         ("vicinal/_deploy/dask/__init__.py", {"deploy/dask"}),
         ("vicinal/mechanisms/trading/mechanism.py", {"mechanisms/trading", "mechanisms/test_vectorised.py"}),
     ],
@@ -80,6 +81,18 @@ def test_the_file_of_a_changed_module_s_name_runs_first_and_once():
         ["tests/node/driver/test_agent.py"],
         ["tests/node/driver", "--ignore=tests/node/driver/test_agent.py"],
     ]
+
+
+def test_a_module_that_only_a_distant_test_imports_selects_that_test():
+    assert plan_sessions(["node/_user_code/loop_variables.py"])[0] == [
+        "tests/topologies/test_loop_variables.py"
+    ]
+
+
+def test_a_module_that_many_tests_import_selects_only_its_own():
+    selected = [path for session in plan_sessions(["vicinal/errors.py"]) for path in session]
+    assert "tests/structure" in selected
+    assert [path for path in selected if "tests/structure" not in path] == []
 
 
 def test_an_edited_test_file_runs_first_and_once():
