@@ -1,4 +1,10 @@
-"""Name and interrupt the steps that keep the workers of a process pool from stopping."""
+"""Name and interrupt the steps that keep the workers of a process pool from stopping.
+
+A *step* is a stretch of an agent's or the user's code, such as a protocol between two yields. A worker
+stops by itself only between steps. The *parent* is the process that owns the pool. It can post two
+*requests*: that each worker *name* its running step, which means to describe it for a notice, or that the
+worker also *interrupt* it with an exception. A worker's *answer* is that description.
+"""
 
 import contextlib
 import logging
@@ -36,7 +42,7 @@ class StepRequests:
 
     def __init__(self, context: WorkerContext) -> None:
         # This value has no lock, which a killed worker could keep.
-        self._request = context.RawValue("b", _NOTHING)
+        self._request = context.RawValue("b", _NOTHING)  # a signed byte
         self._answers = context.SimpleQueue()
         self._answered = _NOTHING  # in a worker, the last request that it has obeyed
         self._named: list[str] = []  # in the parent, the steps that it has announced
@@ -61,6 +67,11 @@ class StepRequests:
 
         After Ctrl-C, or if the caller only needs no more outcomes, steps may end by themselves until the next
         interrupt. After anything else, such as SIGTERM, they get ``GRACE_SECONDS``.
+
+        Args:
+            context: the context that has created the workers. They are killed if an interrupt is not enough.
+            running: the futures of the work in progress.
+            cause: that exception. It gets a note for each step that is interrupted because of it.
         """
         is_patient = type(cause) in (KeyboardInterrupt, GeneratorExit)
         try:
@@ -69,7 +80,7 @@ class StepRequests:
                 self._name_steps_until_they_end(running)
             has_ended = _wait_for_all(running, math.inf if is_patient else GRACE_SECONDS)
         except BaseException as interrupt:
-            self._interrupt_workers(context, running, interrupt)
+            self._interrupt_workers(context, running, cause=interrupt)
             raise
         if not has_ended:
             self._interrupt_workers(context, running, cause)
@@ -115,7 +126,7 @@ def _wait_for_all(running: Collection[futures.Future[Any]], seconds: float) -> b
             pending = [future for future in running if not future.done()]
             if not pending or time.monotonic() >= give_up_at:
                 return not pending
-            futures.wait(pending, POLL_SECONDS)
+            futures.wait(pending, timeout=POLL_SECONDS)
 
 
 def _log(notice: str) -> None:

@@ -3,6 +3,14 @@ Even the set-up phase (building the spanning tree and choosing the weights) work
 
 This covers the default variant, "anchored", with separable quadratic utilities. Rounds, records and results
 are bit-identical to those of the per-agent protocol ``run_summary_agent``.
+
+In the summary mechanism, an agent sends its own demand, and a *summary* of the others' demands: their sum
+*behind* each of its edges in the tree, which means over all agents that it reaches through that edge.
+A utility is *separable* if it is a sum of one term for each good. Its *curvature* is the negative of its
+second derivative, and lies between the bounds ``low`` and ``high``. An agent's *weight* for a good is the
+middle of its bounds, as a fraction of the sum over all agents. A *contract* is a rule for allocation and tax,
+and *play* is the phase in which agents repeat their best responses. A ``Block`` is a generator that computes
+the rounds of many agents at once.
 """
 
 import math
@@ -66,12 +74,14 @@ def start_whole_network(configs: Mapping[AgentId, AgentConfig]) -> Block | None:
         return None
     if (
         high.max() > MAX_INPUT_MAGNITUDE
-        or not compute_shared_parameters(low, high, True, rules, "features" in rules, 2).guaranteed
+        # The tree is not elected yet, but its diameter does not affect the guarantee.
+        or not compute_shared_parameters(
+            low, high, separable=True, rules=rules, public="features" in rules, diameter=2
+        ).guaranteed
     ):
         return None
-    return _run_whole_network(
-        configs, edges, UtilityBatch._from_joined_quadratics(joined, len(configs)), (low, high), scales
-    )
+    utilities = UtilityBatch._from_joined_quadratics(joined, len(configs))
+    return _run_whole_network(configs, edges, utilities, curvatures=(low, high), scales=scales)
 
 
 def _run_whole_network(
@@ -81,6 +91,15 @@ def _run_whole_network(
     curvatures: tuple[Matrix, Matrix],
     scales: ProblemScales | None,
 ) -> Block:
+    """Elect the tree, compute the weights, and play until the agents stop. Return each agent's result.
+
+    Args:
+        configs: each agent's configuration, in ascending order of id.
+        edges: the edges of the graph.
+        utilities: the agents' utilities, in the same order.
+        curvatures: the bounds ``low`` and ``high``, each with the shape (agents, goods).
+        scales: the problem's typical amounts and prices, or None if the agents need not agree on them.
+    """
     rules = goods_rules(next(iter(configs.values())).rules)
     agents = len(configs)
     low, high = curvatures
@@ -88,11 +107,13 @@ def _run_whole_network(
     tree = yield from elect_spanning_tree(edges)
     # The per-agent protocol exchanges message layouts in this round. Here the layouts are derived from the
     # tree, so the round's messages are empty.
-    yield BlockMessages("roles", dict.fromkeys(configs, Say((), kind="roles")), _measure=dict)
+    yield BlockMessages(kind="roles", says=dict.fromkeys(configs, Say((), kind="roles")), _measure=dict)
 
     by_good = [_anchored_weights(tree, low[:, k], high[:, k]) for k in range(count_goods(rules))]
     weight, others, behind = map(np.column_stack, zip(*by_good, strict=True))
-    parameters = compute_shared_parameters(low, high, True, rules, "features" in rules, tree.diameter)
+    parameters = compute_shared_parameters(
+        low, high, separable=True, rules=rules, public="features" in rules, diameter=tree.diameter
+    )
     contract_class, share = contract_class_and_share(rules, agents)
     contracts = contract_class.of_many(utilities, replace(parameters, weight=weight, rest=others), share)
     if scales:
@@ -100,14 +121,15 @@ def _run_whole_network(
     convergence_test = build_convergence_test(parameters, rules, agents)
     limit = sufficient_rounds(rules, parameters.bound(tree.diameter), tree.diameter)
     play_setup = VectorisedPlaySetup(
-        tuple(configs),
-        "play+tree-counters",
-        convergence_test,
-        initial_telemetry(parameters, agents, tree.diameter, convergence_test),
+        members=tuple(configs),
+        kind="play+tree-counters",
+        rest=convergence_test,
+        facts=initial_telemetry(parameters, agents, tree.diameter, convergence_test),
         measured=frozenset(i for i, config in configs.items() if config.record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
-    batch = SummaryContractBatch(WholeTreeMessageIndex(tree, weight, behind), contracts)
+    index = WholeTreeMessageIndex(tree, demand_weights=weight, subtree_weights=behind)
+    batch = SummaryContractBatch(index, contracts)
     play_results = yield from play_vectorised(play_setup, batch, VectorisedTreeCounters._from_tree(tree))
     shared = shared_result_fields(parameters, agents, tree.diameter)
     return {i: build_allocation_result(mark_if_stalled(play_results.pop(i), limit), shared) for i in configs}
