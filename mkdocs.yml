@@ -127,10 +127,15 @@ nav:
       - Async protocols:
           - Rules for async agents: guides/async-rules.md
           - Find and debug rare bugs: guides/find-bugs.md
-          - Ship an agent in your own program: guides/connect.md
           - Test an existing library: guides/existing-libraries.md
           - Test an MQTT program: guides/mqtt-programs.md
           - The simulated network: reference/exploring.md
+      - Your own services:
+          - Ship an agent in your own program: guides/connect.md
+          - Run a function in rounds: guides/rounds-in-services.md
+          - Divide a capacity: guides/divide-a-capacity.md
+          - Keep your services running: operation/services.md
+          - Give each service its own login: operation/service-logins.md
       - Experiments:
           - Scenario files: guides/scenarios.md
           - Sweep and compare: guides/experiments.md

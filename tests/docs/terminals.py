@@ -10,13 +10,13 @@ from vicinal.broker.embedded import find_server
 
 
 class Terminals:
-    """The reader's terminals, in a folder with the page's files."""
+    """The reader's terminals, in a folder with the files of some pages."""
 
-    def __init__(self, programs, page):
+    def __init__(self, programs, *pages):
         self.folder = programs.folder
         self.ports = {usual: str(choose_free_port()) for usual in ("1883", "1884", "8000", "8883")}
         self._programs = programs
-        self._blocks = blocks(page)
+        self._blocks = [block for page in pages for block in blocks(page)]
         for block in self._blocks:
             if block.language == "diff":
                 path = self.folder / block.file

@@ -12,6 +12,11 @@ from vicinal.topologies import ScenarioError
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
 README = ROOT / "README.md"  # test_readme.py runs it
 GUIDES = [DOCS / "index.md", *(page for page in pages() if page.parent.name in ("guides", "operation"))]
+# A guide -> the pages that use its files, and so run after it in its folder.
+SEQUELS = {
+    DOCS / "guides/connect.md": [DOCS / "operation/services.md", DOCS / "operation/service-logins.md"],
+}
+STARTING_GUIDES = [page for page in GUIDES if not any(page in sequels for sequels in SEQUELS.values())]
 FIRST_BOOK = [DOCS / page for page in navigation("Manual")]
 RECIPES = DOCS / "recipes.md"
 MAX_COLUMNS = 84  # what the site shows in a window of 1,280 pixels
@@ -61,9 +66,9 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(reader, tmp_path):
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", list_cases(GUIDES), ids=names)
+@pytest.mark.parametrize("page", list_cases(STARTING_GUIDES), ids=names)
 def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, reader, tmp_path):
-    work_through(reader, tmp_path, page)
+    work_through(reader, tmp_path, page, *SEQUELS.get(page, []))
 
 
 @pytest.mark.parametrize("page", [README, *GUIDES], ids=names)

@@ -1,4 +1,4 @@
-"""Run the services of docs/guides/connect.md from its text, with free ports in place of the usual ones."""
+"""Run the services of docs/guides/connect.md and its sequels from their text, on free ports."""
 
 import asyncio
 import os
@@ -13,17 +13,20 @@ from tests.deploy.connect.conftest import programs as programs
 from tests.deploy.connect.plant import WAIT, exchange
 from tests.docs.blocks import DOCS
 from tests.docs.terminals import Terminals
+from tests.docs.test_code_blocks import SEQUELS
 from vicinal.broker import access, codec
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import parse_url
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes, pytest.mark.extended("starts real processes")]
 PAGE = DOCS / "guides/connect.md"
+ROUNDS = DOCS / "guides/rounds-in-services.md"
+CAPACITY = DOCS / "guides/divide-a-capacity.md"
 
 
 @pytest.fixture
 def terminals(programs):
-    terminals = Terminals(programs, PAGE)
+    terminals = Terminals(programs, PAGE, ROUNDS, CAPACITY, *SEQUELS[PAGE])
     if os.geteuid() == 0:  # Mosquitto would change to a user that cannot read the folder
         with (terminals.folder / "mosquitto.conf").open("a") as config:
             config.write("user root\n")
@@ -60,7 +63,7 @@ async def test_three_services_run_the_first_algorithm_of_the_manual(terminals):
     await terminals.start("meter.py logins/nodes.url a")
     b = await terminals.start("meter.py logins/nodes.url b")
     await (await terminals.follow("meter.py logins/nodes.url c")).stop()
-    await b.expect(re.search(r"then find (\S+) without", PAGE.read_text("utf-8"))[1], is_new=True)
+    await b.expect(re.search(r"then find (\S+) without", ROUNDS.read_text("utf-8"))[1], is_new=True)
 
 
 async def test_three_homes_share_a_transformer(terminals):
