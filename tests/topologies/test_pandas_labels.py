@@ -1,6 +1,8 @@
 """A Series or a frame whose labels are names is matched by name, wherever it is passed."""
 
 import random
+import shutil
+from pathlib import Path
 
 import networkx as nx
 import pandas as pd
@@ -9,6 +11,7 @@ import pytest
 import vicinal
 from vicinal import ScenarioError
 from vicinal.interface.plugins import mechanism_names
+from vicinal.mechanisms import DirectMechanism, FairSharing
 from vicinal.topologies import load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -109,7 +112,6 @@ CASES = [
     *(("dynamic-game", game, None) for game in (contribution, typed_game)),
     *((name, types, None) for name in ("fair", "fair-bayesian", "clarke", "peak-price")),
     *((name, private_goods, WANTS) for name in ("private-goods", "summary")),
-    ("public-goods", lambda by: {"floor": 1.0}, WANTS),  # features have no names
     *((name, links, LOGS) for name in ("unicast", "multicast", "linear")),
     *((name, bandwidth, None) for name in ("maxmin", "trading-post")),
     *((name, market, None) for name in ("proportional", "proportional-gossip")),
@@ -131,7 +133,8 @@ def read(graph=RING, agent=None, **problem):
 
 
 def test_every_mechanism_has_a_case():
-    assert {name for name, _, _ in CASES} == set(mechanism_names()) - {"protocol", "async"}
+    without_names = {"protocol", "async", "public-goods"}  # features have a test of their own
+    assert {name for name, _, _ in CASES} == set(mechanism_names()) - without_names
 
 
 @pytest.mark.parametrize(("name", "environment", "utilities"), CASES, ids=[case[0] for case in CASES])
@@ -256,6 +259,71 @@ def test_goods_without_names_are_read_by_position_unless_two_inputs_differ_in_or
         read(utilities=WANTS, environment={"capacities": stock, "ceiling": most[::-1]})
     private, _ = read(utilities=WANTS, capacities=stock, environment={"ceiling": most[::-1]})  # the advice
     assert private == expected[0]
+
+
+def test_the_features_of_a_public_good_are_read_by_position_unless_two_inputs_differ_in_order():
+    def read_lamps(floor, sigma):
+        wants = {i: {"theta": -1, "sigma": sigma} for i in RING}
+        return read(agent="public-goods", utilities=wants, environment={"features": 2, "floor": floor})
+
+    floor, sigma = as_series(["west", "east"], [0, 3]), as_series(["west", "east"], [5, 2])
+    assert read_lamps(floor, sigma) == read_lamps([0, 3], [5, 2]) != read_lamps([3, 0], [5, 2])
+    with pytest.raises(ScenarioError, match=r"sigma: .*different orders.*environment.floor"):
+        read_lamps(floor[::-1], sigma)
+
+
+@pytest.mark.parametrize("first", [0, 1, 101])
+@pytest.mark.parametrize("is_long_table", [False, True])
+def test_row_numbers_in_a_matching_are_not_taken_for_integer_nodes(first, is_long_table):
+    graph = nx.cycle_graph(range(first, first + 4))
+    lists = {i: [k, 2.5] for k, i in enumerate(graph)}
+    starts = {i: 2 * k * is_long_table for k, i in enumerate(graph)}
+    scores = {i: pd.Series(row, [starts[i], starts[i] + 1]) for i, row in lists.items()}
+    expected = read(graph, "apex-matching", environment={"scores": lists})
+    assert read(graph, "apex-matching", environment={"scores": scores}) == expected
+
+
+def test_text_that_begins_with_a_digit_names_no_type():
+    environment = types(as_dict) | {"prior": pd.Series({"0-10 kW": 0.3, "10-20 kW": 0.7})}
+    assert read(agent="clarke", environment=environment) == read(agent="clarke", environment=types(as_dict))
+
+
+@pytest.mark.parametrize("mechanism", [FairSharing, "vicinal.mechanisms:FairSharing"])
+def test_each_agents_prior_is_matched_with_its_own_types(mechanism):
+    counted = pd.Series([2, 2, 2, 1]).value_counts(normalize=True)
+    rules = {"types": {"a": [1, 2], "b": [1, 2]}, "priors": {"a": counted, "b": counted[::-1]}, "capacity": 1}
+    rules["minimums"] = pd.Series({"b": 0.2, "a": 0.1})
+    loaded = scenario_from_arguments([("a", "b")], mechanism, private={"a": 2, "b": 1}, rules=rules)
+    assert loaded.spec.mechanism.priors == {"a": [0.25, 0.75], "b": [0.25, 0.75]}
+    assert loaded.spec.mechanism.minimums == {"a": 0.1, "b": 0.2}
+
+
+def test_a_users_environment_gets_a_table_for_a_series_by_agent(tmp_path):
+    pool = shutil.copytree(Path(__file__).parents[2] / "docs/examples/pool", tmp_path / "pool") / "pool.toml"
+    overrides = {"environment.claims": pd.Series({f"a0{k}": float(k) for k in reversed(range(10))})}
+    assert load_scenario(pool, overrides).private["a01"] == {"claim": 1}
+    assert scenario_from_arguments(pool, overrides=overrides).private["a01"] == {"claim": 1}
+
+
+class Ballots(DirectMechanism[list[float]]):
+    options: list[str] | None = None
+
+    def protocol(self, agent, value, routes):
+        yield vicinal.Say()
+
+    def utility(self, value, allocation):
+        return 0.0
+
+
+def test_a_users_lists_are_read_by_position_unless_two_inputs_differ_in_order():
+    ballots, options = dict(SCORES.iterrows()), sorted(SCORES)
+    assert read(RING, Ballots, private=ballots)[0]["a"]["value"] == [9, 1, 0]
+    with pytest.raises(ScenarioError, match=r"values.b: .*different orders.*values.a"):
+        read(RING, Ballots, private=ballots | {"b": ballots["b"].sort_values()})
+    with pytest.raises(ScenarioError, match=r"different orders.*mechanism.options.*series.loc"):
+        read(RING, Ballots, environment={"values": ballots}, rules={"options": options})
+    ordered = {i: row.loc[options] for i, row in ballots.items()}
+    assert read(RING, Ballots, private=ordered, rules={"options": options})[0]["a"]["value"] == [0, 9, 1]
 
 
 def test_a_dict_for_goods_without_names_is_refused_because_it_may_be_by_agent():

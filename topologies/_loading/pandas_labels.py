@@ -6,22 +6,35 @@ is left as it is, and is then read by position.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Annotated, Any, TypeAliasType, get_args, get_origin
 
 from pydantic import BaseModel
 
 from vicinal.interface import plugins
+from vicinal.interface.errors import Invalid, format_key_path, format_name_list, invalid
 from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.section import derive_section_model
 from vicinal.node._arrays.references import find_parts
+from vicinal.node._user_code.source_files import is_bundled
+from vicinal.topologies._files.array_files import names_users_function
+from vicinal.topologies._loading.user_classes import import_user_class
 from vicinal.topologies._loading.validation_errors import fields_by_key
 from vicinal.topologies._sections.key_paths import look_up, split_key
 from vicinal.topologies._sections.overrides import TimedValues, to_builtin_types
 from vicinal.topologies._tables.agent_table import AGENT_COLUMN
-from vicinal.topologies._tables.named_lists import ORDERED_TAG, KeyPath, can_match_names, spell_name
+from vicinal.topologies._tables.named_lists import (
+    ORDERED_TAG,
+    KeyPath,
+    can_match_names,
+    order_by_names,
+    spell_name,
+)
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from vicinal.interface.environment import Environment
 
 # A date, a clock time or a Unix time. Such labels make a device's values a time series.
@@ -43,17 +56,23 @@ class LabelReader:
 
     Attributes:
         sections: the scenario's sections before validation, as far as they are known.
-        environment: the plugin that reads them.
+        environment, mechanism: the plugins that read them.
         models: section -> its pydantic model, which tells the keys that take a table.
     """
 
     sections: Mapping[str, Any]
     environment: Environment
+    mechanism: Mechanism | type[Mechanism] | None
     models: Mapping[str, object]
+    # The labels of each Series that has been read by position -> their order, and its key.
+    _orders: dict[frozenset[str], tuple[list[str], str]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, sections: Mapping[str, Any], overrides: object) -> LabelReader | None:
-        """Return the reader for a scenario, or None unless its environment is an installed one."""
+    def of(cls, sections: Mapping[str, Any], overrides: object, folder: Path) -> LabelReader | None:
+        """Return the reader for a scenario whose own modules are in ``folder``.
+
+        Return None for a user's function, which gets its Series, and if a plugin cannot be loaded.
+        """
         merged = {name: dict(x) for name, x in sections.items() if isinstance(x, Mapping)}
         for key, value in overrides.items() if isinstance(overrides, Mapping) else ():
             match split_key(str(key)):
@@ -61,23 +80,30 @@ class LabelReader:
                     merged[name] = dict(value)
                 case [name, entry]:
                     merged.setdefault(name, {})[entry] = value
-        section = merged.setdefault("environment", {})
-        mechanism = _find_mechanism(look_up(merged, ["mechanism", "name"]))
-        kind = section.setdefault(
-            "kind", mechanism.environments[0] if mechanism else plugins.DEFAULT_PLUGIN_NAME
-        )
-        if kind not in plugins.environment_kinds():
+        if names_users_function(merged.get("mechanism")):
             return None
-        environment = plugins.environment(kind)
-        mechanism = mechanism or _find_mechanism(environment.mechanism)
-        return cls(
-            merged,
-            environment,
-            {"environment": environment.section, "mechanism": getattr(mechanism, "section", None)},
-        )
+        section = merged.setdefault("environment", {})
+        try:
+            mechanism = _find_mechanism(look_up(merged, ["mechanism", "name"]), folder)
+            default = mechanism.environments[0] if mechanism else plugins.DEFAULT_PLUGIN_NAME
+            kind = str(section.setdefault("kind", default))
+            if ":" in kind:
+                import_user_class(folder, "environment.kind", kind)
+            environment = plugins.environment(kind)
+            mechanism = mechanism or _find_mechanism(environment.mechanism, folder)
+        except Invalid, KeyError, plugins.BadFamily:  # loading reports these
+            return None
+        model = getattr(mechanism, "section", None)
+        if model is None and isinstance(mechanism, type):
+            model = derive_section_model(mechanism, "name")
+        return cls(merged, environment, mechanism, {"environment": environment.section, "mechanism": model})
 
     def read_setting(self, key: str, value: Any) -> Any:
-        """Return the value of a section or of a dotted key, with dicts for what has names."""
+        """Return the value of a section or of a dotted key, with dicts for what has names.
+
+        Raises:
+            Invalid: if labels do not fit the names, or two inputs have them in different orders.
+        """
         if not has_pandas(value):
             return value
         path = tuple(re.findall(r"[^\[\]]+", part) for part in split_key(str(key)))
@@ -130,7 +156,9 @@ class LabelReader:
     @cached_property
     def _names(self) -> Mapping[KeyPath, Any]:
         """Pattern of a list -> the names of its entries, which is empty if they have none."""
-        lists = self.environment._list_named_keys(to_builtin_types(self.sections))
+        data = to_builtin_types(self.sections)
+        lists = {**self.environment._list_named_keys(data)}
+        lists |= self.mechanism._list_named_keys(data) if self.mechanism else {}
         return {pattern: names if isinstance(names, list) else [] for pattern, names in lists.items()}
 
     def _find_named_list(self, path: KeyPath) -> KeyPath | None:
@@ -145,6 +173,9 @@ class LabelReader:
             value = self._read_labels(value, path, forms)
         if not has_pandas(value):
             return value
+        takes_lists = _select_lists(_list_entry_forms(forms, ""))
+        if path == self._agent_table and takes_lists and not self._find_named_list((*path, "")):
+            value = _list_numbered_rows(value)
 
         def read_entry(name: object, item: Any) -> Any:
             return self._read(item, (*path, str(name)), _list_entry_forms(forms, str(name)))
@@ -158,16 +189,21 @@ class LabelReader:
     def _read_labels(self, table: Any, path: KeyPath, forms: Sequence[Any]) -> Any:
         """Return a Series or a frame as a dict if its index has names. Other frames may become lists."""
         pattern = self._find_named_list(path)
-        may_have_names = pattern or path[:-1] == self._agent_table or _takes_table(forms)
-        if not may_have_names or path[-1] in self.environment._keys_with_frames:
+        if path[-1] in self.environment._keys_with_frames:
             return table
-        lists = [form for form in _flatten(forms) if get_origin(form) in (list, tuple)]
+        lists = _select_lists(forms)
         if (
             table.ndim == 1
             and str in _flatten(_list_entry_forms(lists, ""))
             and table.map(type).eq(str).all()
         ):
             return table  # it lists names
+        is_row = path[:-1] == self._agent_table
+        is_named_row = is_row and is_bundled(self.environment, "mechanisms")  # whatever type its key declares
+        if not (pattern or is_named_row or _takes_table(forms)):
+            if lists or is_row:
+                self._require_one_order(table, path)
+            return table
         if table.ndim == 2 and AGENT_COLUMN in table:
             table = table.set_index(AGENT_COLUMN)
         if not table.index.is_unique:
@@ -181,9 +217,34 @@ class LabelReader:
         if (pattern or lists) and not self._are_names(table.index, path):
             return table if table.ndim == 1 else entries
         named = dict(zip(table.index.tolist(), entries, strict=True))
+        if pattern and path[0] == "mechanism":  # its keys take only lists
+            names = self._names[pattern]
+            return order_by_names(named, names, path) if can_match_names(names, named) else entries
         if pattern and path[:-1] != self._agent_table and not can_match_names(self._names[pattern], named):
             named[ORDERED_TAG] = True
         return named
+
+    def _require_one_order(self, table: Any, path: KeyPath) -> None:
+        """Refuse to read a Series by position if another input has its labels in another order."""
+        labels = table.index.tolist()
+        if table.ndim != 1 or table.index.inferred_type != "string" or not table.index.is_unique:
+            return
+        key, names = format_key_path(path), frozenset(labels)
+        order, other = self._listed_names.get(names) or self._orders.setdefault(names, (labels, key))
+        if order != labels:
+            got = f"{format_name_list(labels)} appear in different orders here and in {other}"
+            raise invalid(key, got, "one order in both, as after series.loc[names]")
+
+    @cached_property
+    def _listed_names(self) -> Mapping[frozenset[str], tuple[list[str], str]]:
+        """Like ``_orders``, for the settings that are lists of text."""
+        return {
+            frozenset(value): (value, f"{section}.{key}")
+            for section in self.models
+            for key, value in to_builtin_types(self.sections.get(section, {})).items()
+            if isinstance(value, list) and all(isinstance(x, str) for x in value)
+            if len(set(value)) == len(value)
+        }
 
     def _find_column_of_names(self, labels: Any, pattern: KeyPath) -> Any:
         """Return the Series that lists the names for a list, if it has these labels too."""
@@ -206,13 +267,30 @@ class LabelReader:
         return path[-1].removeprefix("-").isdecimal() and int(path[-1]) not in labels
 
 
-def _find_mechanism(name: object) -> Mechanism | type[Mechanism] | None:
-    """Return a user's class or an installed mechanism. A user's module is not imported this early."""
+def _list_numbered_rows(rows: Any) -> Any:
+    """Return a table by agent with lists for its Series of integer labels, unless all are by other agents."""
+    if not isinstance(rows, Mapping):
+        return rows
+    numbered = {
+        agent: row
+        for agent, row in rows.items()
+        if _is_pandas(row) and row.ndim == 1 and row.index.inferred_type == "integer"
+    }
+    agents = set(map(str, rows))
+    if all(str(x) in agents and str(x) != str(agent) for agent, row in numbered.items() for x in row.index):
+        return rows
+    return {**rows, **{agent: row.tolist() for agent, row in numbered.items()}}
+
+
+def _find_mechanism(name: object, folder: Path) -> Mechanism | type[Mechanism] | None:
+    """Return the mechanism that a name or a class stands for, or None if there is neither."""
     if isinstance(name, type) and issubclass(name, Mechanism):
         return name
-    return (
-        plugins.load_mechanism(name) if isinstance(name, str) and name in plugins.mechanism_names() else None
-    )
+    if not isinstance(name, str):
+        return None
+    if ":" in name:
+        import_user_class(folder, "mechanism.name", name)
+    return plugins.load_mechanism(name)
 
 
 def _flatten(forms: Iterable[Any]) -> Iterator[Any]:
@@ -231,6 +309,10 @@ def _flatten(forms: Iterable[Any]) -> Iterator[Any]:
 
 def _is_model(form: object) -> bool:
     return isinstance(form, type) and issubclass(form, BaseModel)
+
+
+def _select_lists(forms: Iterable[Any]) -> list[Any]:
+    return [form for form in _flatten(forms) if get_origin(form) in (list, tuple)]
 
 
 def _takes_table(forms: Iterable[Any]) -> bool:

@@ -1,5 +1,6 @@
 """Turn a table by name, such as ``floor = { gas = 1, water = 2 }``, into the list that its key stores."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -13,6 +14,7 @@ if TYPE_CHECKING:
 type KeyPath = tuple[str, ...]  # in a pattern, "*" stands for every entry of a table or a list
 # This key marks a table that was a pandas Series, whose order counts if its things turn out to have no names.
 ORDERED_TAG = "vicinal:ordered"
+_NUMBER = re.compile(r"[-+]?[\d.]+(e[-+]?\d+)?")
 
 
 def spell_name(name: object) -> str:
@@ -38,26 +40,33 @@ def order_named_lists(data: dict[str, Any], environment: Environment, notes: lis
         for path, container in tables:
             key, row = format_key_path(path), container[path[-1]]
             is_ordered = row.pop(ORDERED_TAG, False) or path[:2] == ("utilities", "agents")
-            table = NamedValues({"": {spell_name(name): x for name, x in row.items()}}, {"": ""}, key=key)
-            if can_match_names(names, table.columns):
-                container[path[-1]] = table.ordered_row("", [spell_name(name) for name in names])
+            labels = [spell_name(label) for label in row]
+            if can_match_names(names, labels):
+                container[path[-1]] = order_by_names(row, names, path)
                 continue
             if not is_ordered:
                 continue
-            first = first or (key, table.columns)
-            if table.columns != first[1] and set(table.columns) == set(first[1]):
-                got = f"{format_name_list(table.columns)} appear in different orders here and in {first[0]}"
+            first = first or (key, labels)
+            if labels != first[1] and set(labels) == set(first[1]):
+                got = f"{format_name_list(labels)} appear in different orders here and in {first[0]}"
                 raise invalid(
                     key, got, "one order in both, or goods with names, as in capacities={name: amount}"
                 )
-            container[path[-1]] = table.ordered_row("", table.columns)
+            container[path[-1]] = order_by_names(row, labels, path)
+
+
+def order_by_names(row: Mapping[Any, object], names: Any, path: KeyPath) -> list[object]:
+    """Return the values of the table at ``path`` in the order of ``names``, which must be its keys."""
+    spelled = {spell_name(name): x for name, x in row.items()}
+    table = NamedValues({"": spelled}, {"": ""}, key=format_key_path(path))
+    return table.ordered_row("", [spell_name(name) for name in names])
 
 
 def can_match_names(names: object, labels: Iterable[object]) -> bool:
     """Return whether things have names. Those that are numbers, such as types, have none for a text."""
     if not (isinstance(names, list | tuple) and names):
         return False
-    return any(isinstance(name, str) for name in names) or not any(str(x)[:1].isalpha() for x in labels)
+    return any(isinstance(name, str) for name in names) or any(_NUMBER.fullmatch(str(x)) for x in labels)
 
 
 def _order_rows(
