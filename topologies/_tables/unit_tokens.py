@@ -40,6 +40,9 @@ _CENT = (
 )
 _CURRENCY = r"[$€£¥₹]|euros?|eur|usd|gbp|chf|dkk|nok|sek|kr|pln|cad|aud|inr"
 _MULTIPLE_CURRENCIES = {f"[kt]({_CURRENCY})": 1e3, f"m({_CURRENCY})": 1e6}
+_PER = "p[aeo]r|pro|pr|je"
+# These have other meanings too, so they convert nothing. "time" is the Danish hour, and Tag the German day.
+_LIKELY_MINUTES = {60: "time", 1440: "tag"}
 _PHASES = r"(?:[13]|single|three)[- ]?ph(?:ase)?"
 
 
@@ -61,7 +64,8 @@ class Kind(StrEnum):
     SIZE = "M"  # that of a device, as in "Wallbox 11kW"
     PER = "N"  # a slash, or a word for it
     TIMES = "O"
-    ROW = "P"  # a device or a period. A row is one of each, so to divide by it changes nothing
+    ROW = "P"  # a device or a reading. A row is one of each, so to divide by it changes nothing
+    PERIOD = "X"  # the time of a row, which may have a name, as a settlement period has
     REMARK = "Q"  # a word that is known to be no unit: max, AC
     WORD = "R"  # any other word
     SHORT_WORD = "S"  # one that is short enough to be an unknown symbol
@@ -72,10 +76,10 @@ class Kind(StrEnum):
 
 
 _WORDS = {
-    r"/|p[aeo]r|pro|pr|je": Kind.PER,
+    f"/|{_PER}": Kind.PER,
     r"[*·⋅×x]": Kind.TIMES,
-    r"period|(time)?step|interval|reading|unit|car|ev|vehicle|charger|battery|device|session|stay|way"
-    r"|direction": Kind.ROW,
+    r"reading|unit|car|ev|vehicle|charger|battery|device|session|stay|way|direction": Kind.ROW,
+    r"(period|interval+)[eo]?|(time)?step": Kind.PERIOD,
     r"%|percent(age)?|prozent|pct|pu": Kind.SHARE,
     r"[km]?ah|k?amps?|amp[eè]res?|c-rate": Kind.CURRENT,
     # MBtu may be a thousand or a million, and mW may be meant as MW. The others have several definitions.
@@ -100,6 +104,7 @@ _SPELLINGS = (
     (r"(?i)_w$", " (W)"),
     (r"_(?=(?:el|th)/)", ""),
     (r"_|\bw/o?(?= )|\+ ?/ ?-", " "),
+    (r"(?i)\b([km]wh?) therm\b", r"\1"),  # thermal watts
     (r"(?i)\b(kilo|mega|giga|(?-i:[kKM]))[- ](?=watt|(?-i:Wh?\b))", r"\1"),
     (
         r"(?i)(?:[°˚]|\bo(?=(?-i:[CF]))|\bdeg(?:rees?)?\.?|\bgrad) ?([cfk])(?:elsius|ahrenheit|elvin)?\b",
@@ -176,6 +181,14 @@ def separate_symbols(text: str) -> str:
     text = re.sub(r"(?<=[a-z])(?=[kKMG]W)|(?<=[kKMG]W)(?=per|[A-Z][a-z]{2})", " ", text)
     text = re.sub(r"(?<=[a-z])(?<![kmg])(?=[A-Z][a-zA-Z]|W$)", " ", text)
     return re.sub(r"(?:^|[:=] ?|\b[ie]n )W$|(?i:(?<![(\[/])\bwatts?\b(?![- ]hour|/))", "(W)", text.strip())
+
+
+def drop_own_length(text: str, minutes: int) -> str:
+    """Return a text without a divisor that names the length of its rows, as in ``kWh/15m`` for 15 minutes."""
+    spellings = [rf"(?:PT)?{minutes}[-_ ]?(?:m|min\w*|['’′分])"]
+    if minutes in _LIKELY_MINUTES:
+        spellings.append(_LIKELY_MINUTES[minutes])
+    return re.sub(rf"(?i)(?:/ ?|[ _](?:{_PER})\.?[ _])(?:{'|'.join(spellings)})(?![^\W_]|\^)", "", text)
 
 
 def read_segment(text: str, *, is_price: bool, is_bracket: bool) -> Segment:

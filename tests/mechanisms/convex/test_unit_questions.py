@@ -106,6 +106,39 @@ def test_a_series_is_converted_once(heading, value, keys):
     assert read_power(heading, value, **keys) == pytest.approx(12)
 
 
+def house_with_rows(heading, minutes):
+    times = pd.date_range("2027-01-05", periods=3, freq=f"{minutes}min")
+    pd.DataFrame({"start": times, heading: 12}).to_csv("series.csv", index=False)
+    problem = house({"file": "series.csv"})
+    problem["environment"]["start"] = "2027-01-05 00:00"
+    return problem
+
+
+@pytest.mark.parametrize(
+    ("heading", "minutes"),
+    [("kWh pr. time", 60), ("Last (kWh/Tag)", 1440), ("kWh/15m", 15), ("kwh_per_15_minutos", 15)],
+)
+def test_a_divisor_that_is_the_length_of_the_rows_changes_nothing(heading, minutes):
+    power = load(house_with_rows(heading, minutes)).spec.environment.agents["a"].power
+    assert power[0] == pytest.approx(12 * 60 / minutes)
+    assert "may be a multiple" in ask(house_with_rows(heading, 30))
+
+
+@pytest.mark.parametrize(
+    ("heading", "minutes"), [("kWh/t", 60), ("kWh/15 m^2", 15), ("kW/15m", 15), ("(1000 kWh/15m)", 15)]
+)
+def test_the_length_of_the_rows_settles_no_other_doubt(heading, minutes):
+    assert "may be a multiple" in ask(house_with_rows(heading, minutes))
+
+
+@pytest.mark.parametrize(
+    ("heading", "value"), [("SpotPriceEUR_MWh", 500), ("priceCt/kWh", 50), ("EUR/MWh per hour", 500)]
+)
+def test_a_price_may_be_joined_to_a_word_or_to_its_hour(heading, value):
+    tariff = load(house(tariff=write_series(heading, value))).spec.environment.tariff
+    assert list(tariff) == pytest.approx([0.5, 0.5])
+
+
 def test_a_unit_must_not_contradict_a_plain_heading():
     assert "the column's own unit" in ask(house(write_series("Load (kWh)", 12, unit="1000 kWh")))
 
