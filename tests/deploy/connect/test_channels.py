@@ -63,7 +63,7 @@ async def test_a_channel_needs_the_folder_too_and_its_wait_ends_with_the_block(n
 
 
 async def test_malformed_messages_are_dropped_and_a_channels_parse_gets_unknown_classes(nats):
-    unknown = (OBJECT_TAG, "elsewhere:Offer", {"price": 2.0})
+    unknown = (OBJECT_TAG, "elsewhere:UnheardOfOffer", {"price": 2.0})
     messages = [
         ("channel", 1, None),
         ("channel", 1, (7, None, True)),
