@@ -1,12 +1,12 @@
 """The unread messages of a node or a channel, and those whose channel the agent has not opened yet."""
 
+import asyncio
 from collections import deque
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    import asyncio
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from vicinal.node._async.parcels import Parcel
     from vicinal.node.protocol.agent_config import AgentId
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 # These two limit all early messages together, whatever their channels and senders.
 MAX_EARLY_MESSAGES = 1 << 16
 MAX_EARLY_BYTES = 64 << 20  # for each MiB that a message may have
+_CANCELLING_TURNS = 20  # of the event loop; a cancellation takes one for each nested task group
 
 
 @dataclass(slots=True)
@@ -54,6 +55,23 @@ class Inbox:
         """Begin to count the messages of a sender."""
         share = self.shares[sender] = InboxShare(sender)
         return share
+
+    def has_no_reader(self) -> bool:
+        """Return whether no task waits for a message, or keeps them all for itself."""
+        return self.sole_reader is None and all(reader.done() for reader in self.readers)
+
+    async def outwait_sole_reader(self, other: SoleReader) -> None:
+        """Return once this reader has left, or raise its refusal."""
+        await require_soon(lambda: self.sole_reader is not other, other.refusal)
+
+
+async def require_soon(has_left: Callable[[], bool], refusal: str) -> None:
+    """Raise ``RuntimeError`` unless another reader leaves at once, as one that was just cancelled does."""
+    for _ in range(_CANCELLING_TURNS):
+        if has_left():
+            return
+        await asyncio.sleep(0)
+    raise RuntimeError(refusal)
 
 
 class EarlyMessage(NamedTuple):

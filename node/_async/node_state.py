@@ -10,6 +10,7 @@ class NodeState:
     """Keeps the channels' states within sight of conditions, whatever is assigned.
 
     Args:
+        value: what ``state`` is now.
         on_lost_change: called with a description if the agent has put a value under a channel's name.
         place: the state that shows this one, and the name under which it does.
     """
@@ -17,9 +18,9 @@ class NodeState:
     __slots__ = ("_on_lost_change", "_place", "channels", "value")
 
     def __init__(
-        self, on_lost_change: Callable[[str], None], place: tuple[NodeState, str] | None = None
+        self, value: Any, on_lost_change: Callable[[str], None], place: tuple[NodeState, str] | None = None
     ) -> None:
-        self.value: Any = {}
+        self.value = value
         self.channels: dict[str, NodeState] = {}
         self._on_lost_change = on_lost_change
         self._place = place
@@ -29,7 +30,7 @@ class NodeState:
         _require_dict(self.value, name)
         if name in self.value:
             raise ValueError(f"channel: {_describe_clash(name)}")
-        state = self.channels[name] = NodeState(self._on_lost_change, (self, name))
+        state = self.channels[name] = NodeState({}, self._on_lost_change, (self, name))
         self.value[name] = state.value
         return state
 

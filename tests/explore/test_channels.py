@@ -395,6 +395,38 @@ def test_a_node_may_be_read_once_its_live_average_has_ended():
     assert run_alone(agent, private={"a": 1}).results == {"a": "hello"}
 
 
+async def nest(work, depth):
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(nest(work, depth - 1) if depth else work)
+
+
+async def note_messages(node):
+    async for _ in node:
+        node.state["heard"] = True
+
+
+@pytest.mark.parametrize("depth", [0, 5])
+@pytest.mark.parametrize(
+    ("first", "second", "final"),
+    [
+        (live_average, live_average, {"estimate": 12}),
+        (live_average, note_messages, {"estimate": 2, "heard": True}),
+        (note_messages, live_average, {"estimate": 12}),
+    ],
+)
+def test_a_reader_that_has_just_been_cancelled_keeps_out_no_other(first, second, final, depth):
+    async def agent(node):
+        task = asyncio.create_task(nest(first(node), depth))
+        await asyncio.sleep(5.5)
+        task.cancel()
+        node.private += 10
+        node.broadcast("next")
+        await second(node)
+
+    run = Simulation([(0, 1)], agent, private={0: 1, 1: 3}, duration=15).run()
+    assert run.states[0].items() >= final.items()
+
+
 def test_one_task_may_not_run_rounds_on_two_channels_but_two_tasks_may():
     async def in_turn(node):
         for name in "xy":

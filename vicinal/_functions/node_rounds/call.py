@@ -120,14 +120,12 @@ async def run_rounds(
     interval = Interval(node, links)
     await interval.wait_for_start()
     private = _pack_copy(node.private, "node.private")
-    with (
-        node._reading_alone("run_rounds", 'run_rounds(node.channel("rounds"), ...)'),
-        timetable.take_interval(terms, clock),
-    ):
-        await interval.call_roll(patience)
-        config = _configure_function(node, links, private, rules, number)
-        value = await FunctionDriver(node, interval, FunctionAgent(config, None, function=function)).run()
-        await interval.leave()
+    async with node._reading_alone("run_rounds", 'run_rounds(node.channel("rounds"), ...)'):
+        with timetable.take_interval(terms, clock):
+            await interval.call_roll(patience)
+            config = _configure_function(node, links, private, rules, number)
+            value = await FunctionDriver(node, interval, FunctionAgent(config, None, function=function)).run()
+            await interval.leave()
     return value
 
 
