@@ -1,45 +1,21 @@
-"""A node whose neighbours are whoever is there: its ids, and how a test gets such a node."""
+"""Give a test a node whose neighbours are whoever is there."""
 
 import functools
-from collections.abc import Callable, Container, Coroutine
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from vicinal.broker import topics
-from vicinal.node._async.port import NOBODY
+from vicinal.node._async.agent_function import (
+    Agent,
+    AgentFunction,
+    find_agent_class,
+    require_agent,
+    to_coroutine_function,
+)
 
 if TYPE_CHECKING:
     from vicinal.node._async.node import Node
 
 
-class AnyIds:
-    """Stands in for a node's tables of neighbours. A topic spells only a plain word, so each id is one.
-
-    Args:
-        present: in a test, the ids that exist. A message to another is lost, as it would be in service.
-    """
-
-    def __init__(self, present: Container[str] | None = None) -> None:
-        self._present = present
-
-    def __getitem__(self, node: object) -> str:
-        agent = read_plain_id(node)
-        return agent if self._present is None or agent in self._present else NOBODY
-
-
-def read_plain_id(node: object) -> str:
-    """Return an id that can be used among members that nobody has listed, or raise ``ValueError``."""
-    word = topics.LEVEL.match(node) if isinstance(node, str) else None
-    if word is None:
-        raise ValueError(
-            f"got the id {node!r:.100}; with neighbours='any', expected a text of up to 64 ASCII letters, "
-            "digits, - and _"
-        )
-    return word[0]
-
-
-def with_any_neighbours[Result](
-    agent: Callable[[Node], Coroutine[Any, Any, Result]],
-) -> Callable[[Node], Coroutine[Any, Any, Result]]:
+def with_any_neighbours(agent: Agent) -> AgentFunction:
     """Return the agent with the node that ``connect(neighbours="any")`` gives, for a test.
 
     That node has no ``neighbours`` and no attributes, and all its ids are texts, such as ``"2"`` for the
@@ -58,10 +34,13 @@ def with_any_neighbours[Result](
         >>> vicinal.Simulation([("a", "b")], with_any_neighbours(greet)).run().results
         {'a': 'b', 'b': 'a'}
     """
+    require_agent(agent)
 
-    @functools.wraps(agent)
-    async def among_anybody(node: Node) -> Result:
+    @functools.wraps(agent, updated=())
+    async def among_anybody(node: Node) -> object:
         node._forget_neighbours()
-        return await agent(node)
+        return await to_coroutine_function(agent)(node)
 
+    if find_agent_class(agent) is not None:
+        delattr(among_anybody, "__wrapped__")  # or else it would seem to take the arguments of the class
     return among_anybody

@@ -81,6 +81,19 @@ def test_a_graph_that_is_not_complete_is_refused_and_the_advice_works(graph):
     assert run_open(agent, nx.complete_graph(graph.nodes), private=None) == {node: node for node in graph}
 
 
+class Greeter:
+    async def run(self, node):
+        self.greetings = getattr(self, "greetings", 0) + 1
+        node.send(node.id, self.greetings)
+        return tuple(await node.receive())
+
+
+@pytest.mark.parametrize("virtual", [True, pytest.param(False, marks=pytest.mark.processes)])
+def test_an_agent_may_be_a_class(virtual):
+    run = vicinal.run([(0, 1)], with_any_neighbours(Greeter), virtual=virtual)
+    assert run.values == {0: ("0", 1), 1: ("1", 1)}
+
+
 def test_a_history_names_the_nodes_of_the_graph():
     async def agent(node):
         with node.operation("read", "key") as operation:
