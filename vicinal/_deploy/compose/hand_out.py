@@ -164,7 +164,7 @@ def write_hand_out(
     if (out / "meta.json").exists() or (out.exists() and not out.is_dir()):
         raise UserError(f"{out}: is a file or a run's folder; choose another {spell_option('out')}")
     require_known_variables([loaded])
-    refuse_faults(loaded, list_process_notices(loaded))
+    refuse_faults(loaded, list_process_notices(loaded, in_containers=True))
     code = _collect_code(loaded, _prepare_sections(loaded, stated, out), out, arguments)
     notices = code.notices
     secrets = code.secrets
