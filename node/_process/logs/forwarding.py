@@ -15,7 +15,7 @@ from vicinal.node._process.logs.imported_settings import ImportedSettings
 from vicinal.node._process.logs.records import encode_record, find_destination, list_ancestry
 
 
-def forward_log(folder: str) -> None:
+def forward_log(folder: str) -> ImportedSettings:
     """From now on, write the log of this process into the folder that an ``AgentLog`` reads."""
     settings = json.loads(Path(folder, SETTINGS_FILE).read_bytes())
     imported = ImportedSettings(set(settings["modules"]), settings["unpropagated"])
@@ -28,6 +28,7 @@ def forward_log(folder: str) -> None:
         # `logging.warning` calls this without arguments, which would have no effect in the caller.
         configure = logging.basicConfig
         _replace(logging, "basicConfig", lambda **options: configure(**options) if options else None)
+    return imported
 
 
 def _replace(owner: object, name: str, replacement: Callable[..., object]) -> None:

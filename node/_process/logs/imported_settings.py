@@ -3,10 +3,11 @@
 The caller has the same handlers and filters, and may have changed them since, so only its own count.
 """
 
+import contextlib
 import logging
 import threading
 from collections import defaultdict
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from importlib.machinery import SourceFileLoader
 from types import ModuleType
 from typing import Any, NamedTuple
@@ -44,6 +45,19 @@ class ImportedSettings:
         """Return whether the current thread is running one of the caller's modules."""
         return threading.get_ident() in self._importing_threads
 
+    @contextlib.contextmanager
+    def repeat_import(self) -> Iterator[None]:
+        """Set aside what the ``with`` block configures, since the caller has run the same code."""
+        before = {logger: _read_state(logger) for logger in list_loggers()}
+        disabled_level = logging.root.manager.disable
+        self._importing_threads.add(threading.get_ident())
+        try:
+            yield
+        finally:
+            self._importing_threads.discard(threading.get_ident())
+            self._set_aside(before)
+            logging.disable(disabled_level)
+
     def watch_imports(self) -> None:
         """Set aside what has been configured so far, and what further imports configure."""
         self._set_aside({})
@@ -52,15 +66,8 @@ class ImportedSettings:
         def execute_module(loader: SourceFileLoader, module: ModuleType) -> None:
             if loader.name not in self._modules or self.is_importing():
                 return execute(loader, module)
-            before = {logger: _read_state(logger) for logger in list_loggers()}
-            disabled_level = logging.root.manager.disable
-            self._importing_threads.add(threading.get_ident())
-            try:
+            with self.repeat_import():
                 return execute(loader, module)
-            finally:
-                self._importing_threads.discard(threading.get_ident())
-                self._set_aside(before)
-                logging.disable(disabled_level)
 
         def open_without_emptying(handler: logging.FileHandler) -> Any:
             if self.is_importing():

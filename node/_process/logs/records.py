@@ -36,6 +36,10 @@ class _IntegerText(_Text):
     __index__ = _Text.__int__
 
 
+class _RemoteTraceback(Exception):
+    """Shows the agent's traceback to a formatter that ignores ``exc_text``, as those for JSON do."""
+
+
 def encode_record(record: logging.LogRecord) -> dict[str, Any]:
     """Return the attributes of a record, whatever it holds."""
     fields = dict(vars(record))
@@ -57,10 +61,11 @@ def encode_record(record: logging.LogRecord) -> dict[str, Any]:
 
 
 def decode_record(fields: dict[str, Any]) -> logging.LogRecord:
-    """Return the record of ``encode_record``. Its traceback is only in ``exc_text``."""
+    """Return the record of ``encode_record``. Its traceback is text."""
     record = logging.makeLogRecord({name: _decode(value) for name, value in fields.items()})
     if fields["exc_info"]:
         error = _rebuild_exception(*_decode(fields["exc_info"]))
+        error.__cause__ = _RemoteTraceback(f"\n{record.exc_text}")
         record.exc_info = (type(error), error, None)
     return record
 

@@ -2,7 +2,7 @@
 
 from collections import deque
 from functools import partial
-from types import BuiltinMethodType, FunctionType, MethodType
+from types import BuiltinMethodType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from vicinal._base.spelling import format_name_list
@@ -14,18 +14,47 @@ from vicinal.node._user_code.shared_state.variables import SCRIPT_MODULES, Agent
 from vicinal.node._user_code.source_files import is_users_module
 
 
-def describe_lost_patches(code: AgentCode) -> str | None:
-    """Return a clause that names the patches which this code would lack in another process, or None."""
+def describe_lost_patches(code: AgentCode, *, in_pool: bool = False) -> str | None:
+    """Return a clause that names the patches which this code would lack in another process, or None.
+
+    Args:
+        in_pool: whether that process is the worker of a pool, which also runs the top level of the script.
+    """
     suspects = {x.label: x for x in _list_suspects(code)}
     if not suspects:
         return None
     from vicinal.node._user_code.patches.new_process import list_missing_after_import
 
     modules = {*code.list_modules(), *(cls.__module__ for cls in code.classes)}.difference(SCRIPT_MODULES)
-    missing = list_missing_after_import(list(suspects.values()), sorted(modules))
-    if not (labels := sorted(variable.label for variable in missing)):
+    patches = list(suspects.values())
+    missing = list_missing_after_import(patches, sorted(modules), with_script=False)
+    if not missing:
         return None
+    if in_pool and (read := _list_fixed_inputs(missing)) is not None:
+        differing = list_missing_after_import([*patches, *read], sorted(modules), with_script=True)
+        if not differing:
+            return None
+    labels = sorted(variable.label for variable in missing)
     return f"agents in other processes would use the real {format_name_list(labels, 5)}, and not your patch"
+
+
+def _list_fixed_inputs(patches: list[Variable]) -> list[Variable] | None:
+    """Return the variables that these patches read, or None if one may keep state, as a mock does.
+
+    A worker would have a state of its own, without what the script has changed under its guard.
+    """
+    from vicinal.node._user_code.patches.new_process import CONSTANT_TYPES
+
+    if any(type(x.value) is not FunctionType or holds_mock(x.value, lambda cls: False) for x in patches):
+        return None
+    code = AgentCode((), [x.value for x in patches])
+    read = list(code.list_variables())
+    has_state = any(code.list_function_state()) or not all(
+        type(x.value) in (*CONSTANT_TYPES, FunctionType, ModuleType)
+        or (type(x.value) is BuiltinMethodType and type(x.value.__self__) is ModuleType)
+        for x in read
+    )
+    return None if has_state else read
 
 
 def _list_suspects(code: AgentCode) -> list[Variable]:

@@ -1,7 +1,8 @@
-"""Keep the workers of a process pool from running a script again that has no ``__main__`` guard.
+"""Decide whether and when the workers of a process pool import the main script.
 
-A new worker of ``multiprocessing`` imports the main script. Without ``if __name__ == "__main__":``, it would
-repeat all that the script does. So such a script is hidden while workers start.
+A new worker of ``multiprocessing`` does so first of all. Without ``if __name__ == "__main__":``, it would
+repeat all that the script does, and even with it, it could empty the script's log. So the script is hidden
+while workers start. They import one that has a guard once they are ready.
 """
 
 import ast
@@ -11,13 +12,15 @@ import sys
 import threading
 import warnings
 from collections.abc import Iterator
+from multiprocessing import current_process, spawn
 from pathlib import Path
-from types import ModuleType
+from typing import Any
 
 # A line that may belong to a guard. A comment does not, nor does a label such as "__main__:mix".
 _GUARD_TEXT = re.compile(rb"^(?![ \t]*#).*(_main__(?!:)|parent_process|current_process)", re.MULTILINE)
 _WORKER_NAMES = frozenset(("__mp_main__", "parent_process", "current_process"))
-# Without it, a second thread could take the empty module for the script, and restore that one.
+_SCRIPT_KEYS = ("init_main_from_name", "init_main_from_path")
+# Without it, a second thread could take the replaced function for the real one, and restore that.
 _hiding_lock = threading.Lock()
 
 
@@ -34,17 +37,38 @@ def is_script_unguarded() -> bool:
         return not module  # a script on standard input, unless it is a module in an archive
 
 
+def find_guarded_script() -> dict[str, str]:
+    """Return the argument of ``import_script``. It is empty if workers must not import the main script."""
+    if is_script_unguarded():
+        return {}
+    return {key: value for key, value in spawn.get_preparation_data("").items() if key in _SCRIPT_KEYS}
+
+
+def import_script(script: dict[str, str]) -> None:
+    """Import the caller's script in a new process, as ``multiprocessing`` would."""
+    process: Any = current_process()
+    process._inheriting = True  # so that the script cannot start workers of its own
+    try:
+        spawn.prepare(script)
+    finally:
+        del process._inheriting
+
+
 @contextlib.contextmanager
-def hide_unguarded_script() -> Iterator[None]:
-    """Let the workers that start in the ``with`` block skip the main script, unless it has a guard."""
+def hide_script() -> Iterator[None]:
+    """Let the workers that this thread starts in the ``with`` block skip the main script."""
     with _hiding_lock:
-        main = sys.modules["__main__"]
+        describe, thread = spawn.get_preparation_data, threading.get_ident()
+
+        def describe_without_script(name: str) -> dict[str, Any]:
+            hidden = _SCRIPT_KEYS if threading.get_ident() == thread else ()
+            return {key: value for key, value in describe(name).items() if key not in hidden}
+
+        spawn.get_preparation_data = describe_without_script
         try:
-            if is_script_unguarded():
-                sys.modules["__main__"] = ModuleType("__main__")
             yield
         finally:
-            sys.modules["__main__"] = main
+            spawn.get_preparation_data = describe
 
 
 def _has_guard(source: bytes) -> bool:

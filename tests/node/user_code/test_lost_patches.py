@@ -2,6 +2,7 @@
 
 import importlib
 import itertools
+import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -229,3 +230,53 @@ def test_a_search_and_a_sweep_with_jobs_keep_the_patch_in_this_process(load, cap
     assert 0 < searched < len(calls)
     assert keeper.FOLDER.exists()
     assert sum("in one process instead of 2" in x and "shutil.rmtree" in x for x in caplog.messages) == 2
+
+
+@pytest.mark.extended("asks a new process")
+def test_compose_names_steps_that_it_takes(load):
+    agent = load("import string\ndef titles(config):\n    yield\n    string.capwords('a')\n").titles
+    with mock.patch("string.capwords"):
+        with pytest.raises(vicinal.UserError, match=r"inside your agent, .* lockstep=True in vicinal\.run"):
+            vicinal.compose(PAIR, agent, out="project")
+        assert not Path("project").exists()
+        vicinal.compose(PAIR, agent, out="project", overrides={"notices.ignore": ["lost-patch"]})
+    assert Path("project/scenario.toml").exists()
+
+
+PATCHING_SCRIPT = """
+import string, vicinal
+WORD, calls, real = "a", [], string.capwords
+string.capwords = lambda text: {fake}
+
+async def agent(node):
+    assert string.capwords("x") == node.private
+
+def in_rounds(config):
+    yield vicinal.Say()
+    return string.capwords("x")
+
+if __name__ == "__main__":
+    {change}
+    word = string.capwords("x")
+    options = dict(jobs=2, progress=False)
+    vicinal.explore([(0, 1)], agent, private={{0: word, 1: word}}, steps=20, duration=1, **options)
+    if {sweeps}:
+        assert vicinal.sweep([(0, 1)], in_rounds, seeds=2, expected=word, **options)["kept"].all()
+"""
+
+
+@pytest.mark.processes
+@pytest.mark.extended("starts processes")
+@pytest.mark.parametrize(
+    ("fake", "change", "notices"),
+    [
+        ("real(WORD)", "", 0),
+        ("real(WORD)", "WORD = 'b'", 1),
+        ("WORD", "string.capwords = lambda text: 'b'", 1),
+        ("calls.append(text) or 'a'", "", 1),
+    ],
+)
+def test_jobs_are_kept_if_the_top_level_of_the_script_makes_the_same_patch(fake, change, notices, tmp_path):
+    (tmp_path / "main.py").write_text(PATCHING_SCRIPT.format(fake=fake, change=change, sweeps=not notices))
+    done = subprocess.run([sys.executable, "main.py"], cwd=tmp_path, capture_output=True, text=True)
+    assert (done.returncode, done.stderr.count("in one process instead of 2")) == (0, notices), done.stderr

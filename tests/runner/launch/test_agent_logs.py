@@ -69,6 +69,7 @@ def test_records_pass_the_levels_and_filters_of_the_caller(caplog, capfd, monkey
     assert (records[1].site, records[1].phase, records[1].funcName) == ("north", 3, "logs_everything")
     assert records[5].exc_info[0] is KeyError
     assert 'raise KeyError("meter")' in caplog.text
+    assert 'raise KeyError("meter")' in logging.Formatter().formatException(records[5].exc_info)
     assert capfd.readouterr().err == ""
 
 
@@ -170,3 +171,30 @@ def test_a_script_gets_each_line_once(program, tmp_path):
         [sys.executable, "main.py"], cwd=tmp_path, capture_output=True, text=True, check=True
     )
     assert sorted((done.stderr + (tmp_path / "log").read_text()).split()) == expected.split()
+
+
+WITH_JOBS = f"""
+import logging, vicinal
+{TO_FILE}
+logging.info("top")
+
+async def agent(node):
+    logging.info("searched")
+
+def in_rounds(config):
+    logging.info("swept")
+    yield vicinal.Say()
+
+if __name__ == "__main__":
+    logging.getLogger("vicinal").setLevel("ERROR")
+    vicinal.explore([(0, 1)], agent, jobs=2, steps=20, duration=1, progress=False)
+    logging.info("between")
+    vicinal.sweep([(0, 1)], in_rounds, seeds=2, jobs=2, progress=False)
+"""
+
+
+def test_workers_keep_the_log_that_a_script_opens_at_its_top_level(tmp_path):
+    (tmp_path / "main.py").write_text(WITH_JOBS)
+    subprocess.run([sys.executable, "main.py"], cwd=tmp_path, check=True)
+    top, *searched, between = (lines := (tmp_path / "log").read_text().split())[:-4]
+    assert (top, set(searched), between, lines[-4:]) == ("top", {"searched"}, "between", ["swept"] * 4)

@@ -1,5 +1,6 @@
 """The process pool of sweeps, simulations and reproductions."""
 
+import contextlib
 import itertools
 import multiprocessing
 import os
@@ -28,7 +29,7 @@ from vicinal.node._process.logs.delivery import AgentLog
 from vicinal.node._process.logs.forwarding import forward_log
 from vicinal.node._user_code.importable import list_own_import_roots
 from vicinal.node._user_code.imports import extend_import_path
-from vicinal.node._user_code.scripts.main_guard import hide_unguarded_script
+from vicinal.node._user_code.scripts.main_guard import find_guarded_script, hide_script, import_script
 
 if TYPE_CHECKING:
     from ctypes import c_byte
@@ -139,7 +140,8 @@ def _map_in_one_pool[Item, Outcome](
     unstarted = limit_pool_size(jobs)
     roots = list_own_import_roots()
     arguments = (stop, reports, deliveries, steps, folder, roots, is_progress_announced(), log is not None)
-    executor = futures.ProcessPoolExecutor(unstarted, context, _start_worker, arguments)
+    script = find_guarded_script()
+    executor = futures.ProcessPoolExecutor(unstarted, context, _start_worker, (script, *arguments))
     waiting: dict[futures.Future[Outcome], Item] = {}
     lost: list[Item] = []
     try:
@@ -149,7 +151,7 @@ def _map_in_one_pool[Item, Outcome](
                 if unstarted:  # each of the first items starts a worker
                     deliveries.put(pickled_work)
                     unstarted -= 1
-                with hide_unguarded_script(), defer_interrupts():
+                with hide_script(), defer_interrupts():
                     waiting[executor.submit(_work_on, item)] = item
                 lost.pop()
             if not waiting:
@@ -205,6 +207,7 @@ def report_progress(*progress: object) -> None:
 
 
 def _start_worker(
+    script: dict[str, str],
     stop: c_byte,
     reports: Queue[tuple[object, ...]],
     deliveries: Queue[bytes],
@@ -215,6 +218,8 @@ def _start_worker(
     forwards_log: bool,
 ) -> None:
     global _stop, _report, _work
+    with forward_log(folder).repeat_import() if folder and forwards_log else contextlib.nullcontext():
+        import_script(script)
     reports.cancel_join_thread()  # unread reports must not keep the worker alive
     _stop, _report = stop, lambda *progress: reports.put(progress)
     initialise_pool_worker(steps)
@@ -222,8 +227,6 @@ def _start_worker(
     ending.prepare_process()
     if has_progress:
         print_above_progress()
-    if folder is not None and forwards_log:
-        forward_log(folder)
     unclosed_archives.close_archives_at_exit()
     # Some versions of Python wait for a worker's children before they tell a pool such as joblib's to end.
     Finalize(None, ending.join_threads, exitpriority=_BEFORE_OTHER_FINALIZERS)

@@ -45,7 +45,7 @@ class SearchTask:
         arguments = (replace(setup, warn=log_notice, notify=log_notice), options)
         definitions = _list_definitions(arguments)
         code = AgentCode(_name_agent(setup), definitions)
-        if lost := describe_lost_patches(code):
+        if lost := describe_lost_patches(code, in_pool=True):
             raise NeedsOneProcess(lost)
         variables = digest_variables(_name_agent(setup), definitions, without_script=copies_script)
         if variables is None:

@@ -3,7 +3,6 @@
 import base64
 import gc
 import random
-import sys
 from dataclasses import replace
 from functools import partial
 
@@ -15,7 +14,7 @@ from vicinal import Simulation
 from vicinal._explore.interception.stand_ins import EPOCH
 from vicinal.node._user_code.script_objects import script_objects
 from vicinal.node._user_code.scripts.copying import copy_script_code
-from vicinal.node._user_code.scripts.main_guard import hide_unguarded_script, is_script_unguarded
+from vicinal.node._user_code.scripts.main_guard import find_guarded_script, is_script_unguarded
 from vicinal.runner.testing import assert_same_in_all_modes
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -165,8 +164,6 @@ def test_a_closure_is_kept_only_as_long_as_its_scenario(script):
     ],
 )
 def test_a_guard_is_recognised(script, source, is_unguarded):
-    main = script(source)
+    script(source)
     assert is_script_unguarded() == is_unguarded
-    with hide_unguarded_script():
-        assert (sys.modules["__main__"] is not main) == is_unguarded
-    assert sys.modules["__main__"] is main
+    assert bool(find_guarded_script()) != is_unguarded
