@@ -31,7 +31,7 @@ x-build: &build
   args: [VICINAL_PYTHON_IMAGE]
 x-agent: &agent
   <<: *process
-  image: vicinal-agent:0.24.0
+  image: vicinal-agent:0.25.0
   pull_policy: never
   working_dir: /run/secrets
   command: vicinal agent network.toml --credentials agent.login --input input.toml --state /var/lib/vicinal --quiet
@@ -45,7 +45,7 @@ x-agent: &agent
 services:
   setup:
     <<: *process
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     pull_policy: never
     build: {<<: *build, target: recorder}
     command: sh /project/setup.sh
@@ -97,7 +97,7 @@ services:
   # For the demo, one page shows every owner's ledger. It cannot reach the broker.
   page:
     <<: *process
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     pull_policy: never
     working_dir: /ledgers
     command: vicinal page /ledgers --bind 0.0.0.0

@@ -25,7 +25,7 @@ x-process: &process
       max-file: '3'
 x-agent: &agent
   <<: *process
-  image: vicinal-agent:0.24.0
+  image: vicinal-agent:0.25.0
   pull_policy: never
   attach: true
   ulimits:
@@ -75,7 +75,7 @@ x-agent: &agent
     - /run/state/supervise.sh
 services:
   setup:
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     pull_policy: never
     read_only: true
     init: true
@@ -167,7 +167,7 @@ services:
         condition: service_completed_successfully
   recorder:
     <<: *process
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     pull_policy: never
     command:
       - vicinal
@@ -229,7 +229,7 @@ services:
       - record
   page:
     <<: *process
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     pull_policy: never
     attach: false
     command:

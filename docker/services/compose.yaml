@@ -32,14 +32,14 @@ services:
   broker:
     <<: *process
     # This is the image with all of vicinal's dependencies, among them the embedded broker.
-    image: vicinal-recorder:0.24.0
+    image: vicinal-recorder:0.25.0
     build: {<<: *build, target: recorder}
     working_dir: /var/lib/vicinal
     command: vicinal broker --listen 0.0.0.0 --host broker --logins .
     volumes: ['logins:/var/lib/vicinal']
   sensor:
     <<: *process
-    image: vicinal-agent:0.24.0
+    image: vicinal-agent:0.25.0
     build: {<<: *build, target: agent}
     scale: 3
     entrypoint: [python, /sensor.py]
