@@ -48,7 +48,7 @@ class Interval:
             patience /= 2
         called = len(links.active)
         for j, link in links.active.items():
-            if not link.has_answered:
+            if not (self._node._has_any_neighbours and link.has_answered):  # a broadcast has greeted it
                 links.ask(j)
         absent = await self._wait(lambda link: link.has_answered, links.ask, patience)
         for j, link in absent.items():
