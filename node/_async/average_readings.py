@@ -87,7 +87,7 @@ def flatten(sums: Sums) -> tuple[Any, ...]:
     return tuple(itertools.chain.from_iterable(sums)) or (0, None)
 
 
-def parse_sums(flat: object) -> Sums | None:
+def parse_sums(flat: Any) -> Sums | None:
     """Undo ``flatten``, or return None if this is something else."""
     match flat:
         case (int(0), None):

@@ -92,7 +92,7 @@ def _find_entries(
     if not isinstance(container, Mapping | list):
         return
     step, rest = pattern[0], pattern[1:]
-    keys = container if isinstance(container, Mapping) else range(len(container))
+    keys: Iterable[Any] = container if isinstance(container, Mapping) else range(len(container))
     for key in keys if step == "*" else [step] if step in keys else ():
         if rest:
             yield from _find_entries(container[key], rest, (*path, key))

@@ -105,7 +105,7 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
         text += f" beyond the accuracy of the runs, {finding.noise:.1e}" if finding.noise else ""
     if finding.exact:
         text += ", after trying every input"
-    if finding.doubtful_input is not None:
+    if finding.doubtful_input is not None and finding.doubtful_gain is not None:
         misreport = format_values(finding.doubtful_input)
         gain = format_amount(finding.doubtful_gain, 3)
         text += f"; it gains {gain} with {misreport}, if that can be misreported"

@@ -216,7 +216,7 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
         bar = axes.figure.colorbar(mappable, ax=axes, shrink=0.8, pad=0.02, aspect=28)
         label_y_axis(bar.ax, placed.what, panel_inches)
         bar.outline.set_linewidth(0.6)
-    elif any(placed.values):
+    elif norm.vmin is not None and any(placed.values):
         lacks_values = any(
             len(x) < len(run.loaded.graph) for x, run in zip(placed.values, placed.runs, strict=True)
         )

@@ -222,7 +222,8 @@ def describe_recorded_agents(rows: Sequence[dict[str, Any]]) -> str:
 
 def describe_error_scale(rows: Sequence[dict[str, Any]]) -> str:
     """Return "relative to 350" if that divides the runs' errors, "relative" if several numbers do, or ""."""
-    scales = {row.get(SCALE_COLUMN) for row in rows if row.get(EXPECTED_COLUMN) and row["error"] is None}
+    compared = [row for row in rows if row.get(EXPECTED_COLUMN) and row["error"] is None]
+    scales: set[Any] = {row.get(SCALE_COLUMN) for row in compared}
     if scales <= {None, 1.0}:
         return ""
     return f"relative to {format_amount(scales.pop(), 4)}" if len(scales) == 1 else "relative"
