@@ -93,7 +93,9 @@ def _find_entries(
         return
     step, rest = pattern[0], pattern[1:]
     keys: Iterable[Any] = container if isinstance(container, Mapping) else range(len(container))
-    for key in keys if step == "*" else [step] if step in keys else ():
+    if step != "*":
+        keys = [step] if step in keys else []
+    for key in keys:
         if rest:
             yield from _find_entries(container[key], rest, (*path, key))
         elif isinstance(container[key], Mapping):
