@@ -22,6 +22,9 @@ def with_any_neighbours(agent: Agent) -> AgentFunction:
     graph's node 2. ``live_average`` and ``run_rounds`` find the members as they do in service. Pass all nodes
     as the ``minority`` of ``explore``, so that it also tries members that go for good.
 
+    Args:
+        agent: an async function or a class, as for ``explore``.
+
     Raises:
         ValueError: at the agent's start, if the graph is not complete.
 

@@ -293,7 +293,8 @@ FAILING_CASES = [
 
 WITHOUT_VERDICT = {
     *("join", "message", "mqtt_broker", "open_run", "plot", "plot_sweep", "program", "round_number_case"),
-    *("compose", "connect", "live_average", "run_program", "run_rounds", "vicinal broker", "vicinal watch"),
+    *("compose", "connect", "live_average", "run_program", "run_rounds", "with_any_neighbours"),
+    *("vicinal broker", "vicinal watch"),
     *(f"vicinal {name}" for name in ("agent", "completion", "compose", "cut", "deploy", "export", "heal")),
     *(f"vicinal {name}" for name in ("network", "new", "plot", "scenarios", "schema")),
 }
