@@ -20,7 +20,9 @@ def encode(body, kind="async"):
 
 def create_incarnation():
     port = SimpleNamespace(stored={}, incarnation=0)
-    return SimpleNamespace(id="a", port=port, node=SimpleNamespace(state={}))
+    node = SimpleNamespace(state={})
+    node._flatten_state = lambda: node.state  # it has no channels
+    return SimpleNamespace(id="a", port=port, node=node)
 
 
 def count_kinds(bodies):
